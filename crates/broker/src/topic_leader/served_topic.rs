@@ -16,9 +16,6 @@ pub(super) struct ServedTopic {
     /// One past the last applied entry: readers stop there.
     pub(super) applied_end: LogIndex,
     pub(super) window: Window,
-    /// Whether a majority has confirmed the leadership lately. If not, nothing is delivered, because another node may
-    /// lead.
-    pub(super) is_confirmed: bool,
     /// When the leader last took a step. It stands for the present in calls that are given no time.
     pub(super) stepped_at: Monotonic,
     clock_start: LogTime,
@@ -38,7 +35,6 @@ impl ServedTopic {
             applied_end: state.applied().map_or(LogIndex::new(0), |(index, _)| index.next()),
             state,
             window: Window::default(),
-            is_confirmed: true,
             stepped_at: now,
         }
     }

@@ -148,6 +148,9 @@ pub(crate) struct TopicContext {
     pub(crate) next: NextNumbers,
     /// Whether no other node has the log at the moment, as last looked at.
     pub(crate) is_only_replica: bool,
+    /// Whether a majority has confirmed the leadership, as last looked at. If not, nothing is delivered, because another
+    /// node may lead.
+    pub(crate) is_confirmed: bool,
     /// Whether it is this node's `--audit-topic`, as last looked at.
     pub(crate) is_audit: bool,
     /// When this node last let no client in, as last looked at.
@@ -207,6 +210,7 @@ impl TopicContext {
                 proposal: 0,
             },
             is_only_replica: false,
+            is_confirmed: true,
             is_audit: false,
             last_lockout: None,
             space: SpaceState::Ok,

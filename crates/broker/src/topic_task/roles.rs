@@ -244,11 +244,19 @@ impl TopicRoles {
         }
     }
 
-    /// Whether a majority has confirmed the leadership, and whether no other node has the log, as last looked at.
-    pub(crate) fn set_confirmed(&mut self, is_confirmed: bool, is_only_replica: bool) {
+    /// Whether a majority has confirmed the leadership that this node has, or is about to begin.
+    pub(crate) fn set_confirmed(&mut self, is_confirmed: bool) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.set_confirmed(is_confirmed);
+        } else if let Some(context) = self.context_mut() {
+            context.is_confirmed = is_confirmed;
+        }
+    }
+
+    /// Whether no other node has the log, as last looked at.
+    pub(crate) fn set_only_replica(&mut self, is_only_replica: bool) {
         if let Role::Leader(leader) = &mut self.role {
             leader.context_mut().is_only_replica = is_only_replica;
-            leader.set_confirmed(is_confirmed);
         }
     }
 

@@ -153,6 +153,10 @@ impl TopicTask {
             if let Some(peers) = &self.peers {
                 peers.inform(self.group);
             }
+            // An event or a read from before a pause of the process may cause a delivery.
+            if let Some(term) = roles.leads() {
+                roles.set_confirmed(log.leads(term));
+            }
             // Before the events: a read may have failed because of what happened in the log, and that has to be known.
             read.extend(std::iter::from_fn(|| reads_done.try_recv().ok()));
             // Everything that has arrived by now belongs to the same step, and so to the same entry.
@@ -281,7 +285,8 @@ impl TopicTask {
             roles.set_median(self.median());
         }
         if let Some(term) = roles.leads() {
-            roles.set_confirmed(log.leads(term), log.is_only_replica());
+            roles.set_confirmed(log.leads(term));
+            roles.set_only_replica(log.is_only_replica());
             roles.set_load(log.is_node_busy(), log.round_trip());
         }
     }
@@ -424,7 +429,8 @@ impl TopicTask {
     }
 
     fn event(&self, event: TopicEvent, log: &dyn TopicLog, roles: &mut TopicRoles, timer: &WorkTimer) {
-        if let TopicEvent::LeaderStarted { .. } = event {
+        if let TopicEvent::LeaderStarted { term, .. } = event {
+            roles.set_confirmed(log.leads(term));
             roles.set_clocks_read_at(log.clocks_read_at());
             let metadata = Arc::clone(&self.cluster.metadata().borrow());
             roles.set_message_ids(metadata.ids.message_ids(&self.name));

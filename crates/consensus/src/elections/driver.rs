@@ -13,12 +13,10 @@ use super::new_links::Question;
 use super::slow_disk::SlowDiskDetector;
 use super::state::{Elections, WatchedGroup};
 use crate::health::Verdict;
-use crate::liveness::HEARTBEAT_INTERVAL;
+use crate::liveness::{CORE_SILENCE_MAX, HEARTBEAT_INTERVAL};
 use crate::peers::reports::{Led, replicas_of};
 use crate::peers::{NodeFrame, RaftReceiver};
 
-/// A leader's core that has not answered for this long is not named in heartbeats any more: its group elects another.
-const CORE_SILENCE_MAX: Duration = Duration::from_secs(2);
 /// The loop looks at most this often, whatever is due.
 const PAUSE_MIN: Duration = Duration::from_millis(4);
 /// Groups that one round of the loop looks at. More would keep heartbeats and other tasks waiting.

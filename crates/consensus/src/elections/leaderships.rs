@@ -88,7 +88,6 @@ impl Elections {
         if watched.leading.is_none_or(|leading| leading.term != term) {
             handle.followers.look(now, term, &handle.replica.progress());
             handle.liveness.core_answered();
-            handle.liveness.elected();
             watched.leading = Some(OwnLeadership {
                 term,
                 since: now,

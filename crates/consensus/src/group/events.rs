@@ -57,9 +57,9 @@ pub trait TopicLog: Send + Sync {
     /// applied, or refused with this ticket. Proposals made one after the other are appended in that order.
     fn propose(&self, term: Term, buffer: BytesMut, compresses: bool, ticket: u64) -> BoxFuture<'_, ()>;
 
-    /// Whether this node leads in the term at this moment, as far as it can know: a majority has answered within the
-    /// lease. Cheap; asked before each burst of deliveries, because a process that was paused finds
-    /// [`TopicEvent::Deposed`] only after it.
+    /// Whether this node leads in the term at this moment, as far as it can know: a majority has confirmed the term,
+    /// and has answered without a break since. Cheap; asked before each burst of deliveries, because a process that was
+    /// paused finds [`TopicEvent::Deposed`] only after it. After a break it asks the group, so call it again soon.
     fn leads(&self, _term: Term) -> bool {
         true
     }

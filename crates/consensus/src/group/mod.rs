@@ -5,6 +5,7 @@
 
 pub(crate) mod channels;
 pub(crate) mod command_proposals;
+mod confirmation;
 mod context;
 mod events;
 pub(crate) mod findings;

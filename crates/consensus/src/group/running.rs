@@ -11,6 +11,7 @@ use nsquorum_storage::{ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog, LogId, St
 use openraft::Raft;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::confirmation::Confirmation;
 use super::context::GroupContext;
 use super::events::TopicGroup;
 use super::leadership_hooks::{LeadershipHooks, MetadataLeadershipHooks, TopicLeadershipHooks};
@@ -153,6 +154,11 @@ pub(crate) async fn open_topic(
         condition: Condition::new(context.registry.faults().clone(), group, name.clone().into()),
         handle: Arc::clone(&running.handle),
         quorum: Arc::clone(&context.quorum),
+        confirmation: Confirmation::new(
+            Arc::clone(&running.handle),
+            Arc::clone(&context.quorum),
+            context.environment.clone(),
+        ),
         log,
         events: sender,
     });

@@ -180,7 +180,6 @@ impl GroupSupervisor {
             && self.progress.led.is_none()
         {
             self.progress.led = Some(term);
-            self.handle.liveness.elected();
             let (topic, group) = (&self.handle.name, self.handle.group.get());
             tracing::info!(group, term = term.get(), %topic, "this node was elected");
             metrics::counter!("nsquorum_elections_won_total").increment(1);

@@ -11,6 +11,7 @@ use nsquorum_storage::{Entry, EntryKind, GroupLog, KeyRow, KeyScan, StorageError
 use openraft::Raft;
 use tokio::sync::mpsc;
 
+use super::confirmation::Confirmation;
 use super::events::{TopicEvent, TopicLog};
 use super::kept_leases::KeptLeases;
 use super::proposing::{prepare, propose};
@@ -27,6 +28,7 @@ pub(super) struct ReplicatedTopicLog {
     pub(super) condition: Condition,
     pub(super) handle: Arc<GroupHandle>,
     pub(super) quorum: Arc<QuorumClock>,
+    pub(super) confirmation: Confirmation,
     pub(super) log: Arc<dyn GroupLog>,
     pub(super) events: mpsc::UnboundedSender<TopicEvent>,
 }
@@ -59,8 +61,7 @@ impl TopicLog for ReplicatedTopicLog {
     }
 
     fn leads(&self, term: Term) -> bool {
-        let liveness = &self.handle.liveness;
-        liveness.serving() == Some(term) && self.handle.holds(&self.quorum, liveness.elected_at())
+        self.handle.liveness.serving() == Some(term) && self.confirmation.holds(term)
     }
 
     fn is_node_busy(&self) -> bool {

@@ -12,7 +12,7 @@ use nsquorum_ids::{GroupId, NodeId, Term};
 use parking_lot::Mutex;
 
 use super::heard_leaders::{HeardLeader, HeardLeaders};
-use super::timing::LEADER_LEASE;
+use super::timing::{CORE_SILENCE_MAX, LEADER_LEASE};
 
 /// One group's signs of life on this node.
 pub(crate) struct LeaderLiveness {
@@ -23,8 +23,6 @@ pub(crate) struct LeaderLiveness {
     voted: Mutex<Option<(NodeId, Monotonic)>>,
     /// The term that this node leads and serves in; 0 for none.
     serves: AtomicU64,
-    /// When this node was last seen to be elected: a majority voted for it then.
-    elected: AtomicU64,
     /// When the wall clocks were read for this node's last LeaderStart.
     clocks_read: AtomicU64,
     /// This node leads, but another may take over: no majority has answered within the lease, or the leadership was
@@ -34,6 +32,8 @@ pub(crate) struct LeaderLiveness {
     withdrawn: AtomicBool,
     /// Since when the group's core has not answered; 0: it has.
     core_asked: AtomicU64,
+    /// When the core last answered after a silence during which heartbeats have not named the group.
+    core_returned: AtomicU64,
     proposed: AtomicU64,
     /// Nothing is proposed, and the elections do not look at this leadership until something is.
     rests: AtomicBool,
@@ -47,11 +47,11 @@ impl LeaderLiveness {
             leaders,
             voted: Mutex::new(None),
             serves: AtomicU64::new(0),
-            elected: AtomicU64::new(0),
             clocks_read: AtomicU64::new(0),
             yielding: AtomicBool::new(false),
             withdrawn: AtomicBool::new(false),
             core_asked: AtomicU64::new(0),
+            core_returned: AtomicU64::new(0),
             proposed: AtomicU64::new(0),
             rests: AtomicBool::new(false),
         })
@@ -114,15 +114,6 @@ impl LeaderLiveness {
         }
     }
 
-    /// A majority has just elected this node.
-    pub(crate) fn elected(&self) {
-        self.elected.store(self.clock.now().as_nanos(), Ordering::SeqCst);
-    }
-
-    pub(crate) fn elected_at(&self) -> Monotonic {
-        Monotonic::from_nanos(self.elected.load(Ordering::SeqCst))
-    }
-
     /// The wall clocks have just been read for a LeaderStart of this node.
     pub(crate) fn clocks_read(&self) {
         self.clocks_read.store(self.clock.now().as_nanos(), Ordering::SeqCst);
@@ -159,12 +150,21 @@ impl LeaderLiveness {
     }
 
     pub(crate) fn core_answered(&self) {
-        self.core_asked.store(0, Ordering::Relaxed);
+        let now = self.clock.now();
+        if self.core_silent_for(now) >= CORE_SILENCE_MAX {
+            self.core_returned.store(now.as_nanos(), Ordering::SeqCst);
+        }
+        self.core_asked.store(0, Ordering::SeqCst);
+    }
+
+    /// Whether no silence of the core has kept this node's heartbeats from naming the group since then.
+    pub(crate) fn is_in_heartbeats_since(&self, since: Monotonic, now: Monotonic) -> bool {
+        self.core_silent_for(now) < CORE_SILENCE_MAX && self.core_returned.load(Ordering::SeqCst) <= since.as_nanos()
     }
 
     /// How long the group's core has not answered; nothing if it has.
     pub(crate) fn core_silent_for(&self, now: Monotonic) -> Duration {
-        match self.core_asked.load(Ordering::Relaxed) {
+        match self.core_asked.load(Ordering::SeqCst) {
             0 => Duration::ZERO,
             asked => now.since(Monotonic::from_nanos(asked)),
         }
@@ -276,6 +276,22 @@ mod tests {
         assert!(liveness.rest(clock.now(), LEADER_LEASE));
         assert!(liveness.proposed());
         assert!(!liveness.proposed(), "told once");
+    }
+
+    #[test]
+    fn a_long_silence_of_the_core_breaks_the_heartbeats_of_its_group() {
+        let clock = Arc::new(ManualClock::new(WallTime::from_nanos(0)));
+        clock.advance(LEADER_LEASE);
+        let liveness = liveness(&clock);
+        let before = clock.now();
+        for (silence, is_unbroken) in [(CORE_SILENCE_MAX / 2, true), (CORE_SILENCE_MAX, false)] {
+            liveness.ask_core(clock.now());
+            clock.advance(silence);
+            assert_eq!(liveness.is_in_heartbeats_since(before, clock.now()), is_unbroken);
+            liveness.core_answered();
+            assert_eq!(liveness.is_in_heartbeats_since(before, clock.now()), is_unbroken);
+        }
+        assert!(liveness.is_in_heartbeats_since(clock.now(), clock.now()));
     }
 
     #[test]

@@ -16,5 +16,5 @@ pub(crate) use heard_leaders::{HeardLeaders, Said};
 pub(crate) use leader_liveness::LeaderLiveness;
 pub(crate) use quorum_clock::QuorumClock;
 pub use silent_nodes::silent_since;
-pub(crate) use timing::{HEARTBEAT_INTERVAL, LEADER_LEASE};
+pub(crate) use timing::{CORE_SILENCE_MAX, HEARTBEAT_INTERVAL, LEADER_LEASE};
 pub(crate) use travel_times::{Arrival, TravelTimes};

@@ -28,6 +28,8 @@ pub(crate) struct QuorumClock {
     /// The peers that this node began with, and all that have answered since. A lock for writing is taken only when a
     /// peer answers for the first time.
     answered: RwLock<BTreeMap<NodeId, AtomicU64>>,
+    /// For each peer, when its first answer after the last break arrived.
+    live_since: RwLock<BTreeMap<NodeId, Monotonic>>,
     /// The shortest recent ones.
     round_trips: RwLock<BTreeMap<NodeId, Duration>>,
     began: Monotonic,
@@ -45,6 +47,7 @@ impl QuorumClock {
             me,
             answered: RwLock::new(answered.collect()),
             revived: Notify::new(),
+            live_since: RwLock::default(),
             round_trips: RwLock::default(),
         })
     }
@@ -62,6 +65,10 @@ impl QuorumClock {
             .and_modify(|known| *known = took.min(*known + *known / RISE_SHARE))
             .or_insert(took);
         let was_live = self.is_live(peer);
+        if !was_live {
+            // Before the answer counts, so that nobody sees it without its break.
+            self.live_since.write().insert(peer, self.clock.now());
+        }
         let is_known = self.answered.read().get(&peer).map(|answered| {
             answered.fetch_max(sent.as_nanos(), Ordering::SeqCst);
         });
@@ -110,6 +117,12 @@ impl QuorumClock {
     /// Whether the node is this one, or a live peer.
     pub(crate) fn answers(&self, node: NodeId) -> bool {
         self.is_me(node) || self.is_live(node)
+    }
+
+    /// Whether the node is this one, or a peer that has been live without a break since then.
+    pub(crate) fn has_answered_since(&self, node: NodeId, since: Monotonic) -> bool {
+        let is_unbroken = || self.live_since.read().get(&node).is_some_and(|live| *live <= since);
+        self.is_me(node) || self.is_live(node) && is_unbroken()
     }
 
     /// This node and its live peers.
@@ -186,6 +199,24 @@ mod tests {
         clock.advance(LEADER_LEASE / 2);
         assert!(!holds(&quorum, &REPLICAS, elected), "the lease counts from the sending");
         assert!(holds(&quorum, &REPLICAS[..1], elected), "a lone voter needs nobody");
+    }
+
+    #[test]
+    fn an_answer_after_a_break_does_not_reach_back_before_it() {
+        let clock = Arc::new(ManualClock::new(WallTime::from_nanos(0)));
+        clock.advance(LEADER_LEASE);
+        let quorum = QuorumClock::new(Arc::clone(&clock) as Arc<dyn Clock>, REPLICAS[0], REPLICAS.into_iter());
+        let peer = REPLICAS[1];
+        let first = clock.now();
+        for _ in 0..4 {
+            quorum.answered(peer, clock.now());
+            clock.advance(LEADER_LEASE / 2);
+            assert!(quorum.has_answered_since(peer, first));
+        }
+        clock.advance(LEADER_LEASE / 2);
+        quorum.answered(peer, clock.now());
+        assert!(quorum.is_live(peer) && !quorum.has_answered_since(peer, first));
+        assert!(quorum.has_answered_since(peer, clock.now()));
     }
 
     #[test]

@@ -373,6 +373,16 @@ impl Replica {
         ))
     }
 
+    /// How long ago a majority last answered this replica as the leader of that term.
+    pub(crate) fn lease_age_in(&self, term: Term) -> Option<Duration> {
+        let leader = self
+            .raft
+            .as_leader()
+            .ok()
+            .filter(|leader| leader.term() == term.get())?;
+        Some(openraft::Instant::elapsed(&leader.last_quorum_acked()?))
+    }
+
     /// One heartbeat to every other replica.
     pub(crate) fn heartbeat(&self) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();

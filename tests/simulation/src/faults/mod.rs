@@ -43,10 +43,13 @@ pub(crate) enum Fault {
     OlderCopy,
     /// Part of a topic's log cannot be read any more on one node.
     Damage,
+    /// A machine stands still until the others have elected new leaders. It wakes up with a disk that still hangs, and
+    /// without its link to one peer.
+    Freeze,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::Kill,
         Self::PowerCut,
         Self::Cut,
@@ -59,6 +62,7 @@ impl Fault {
         Self::DiskError,
         Self::OlderCopy,
         Self::Damage,
+        Self::Freeze,
     ];
 }
 
@@ -71,6 +75,8 @@ enum Consequence {
     /// Silence is noticed on these links.
     GiveUp(NodeId, NodeId),
     Heal(NodeId, NodeId),
+    /// Nothing passes in this direction for a while.
+    Silence(NodeId, NodeId),
     Resume(NodeId),
     /// The node gets its own directory back.
     PutBack(NodeId),
@@ -152,14 +158,12 @@ impl Faults {
                 self.plan(now + self.dice.millis(1, 3000), Consequence::Heal(node, other));
             }
             Fault::Break => world.mesh.break_link(node, other),
-            Fault::Pause => {
-                world.pause(node);
-                let end = now + self.dice.millis(1, 4000);
-                for peer in nodes.into_iter().filter(|peer| *peer != node) {
-                    self.plan(now + SILENCE_MAX, Consequence::GiveUp(peer, node));
-                    self.plan(end, Consequence::Heal(peer, node));
-                }
-                self.plan(end, Consequence::Resume(node));
+            Fault::Pause => self.pause(world, node, now + self.dice.millis(1, 4000)),
+            Fault::Freeze => {
+                let end = now + self.dice.millis(2500, 4000);
+                self.pause(world, node, end);
+                self.plan(end, Consequence::Silence(other, node));
+                world.machine(node).disk.stall(end + self.dice.millis(0, 2000));
             }
             // Nothing helps if most clocks are wrong.
             Fault::ClockJump if !world.may_be_wrong(node) => {}
@@ -181,6 +185,15 @@ impl Faults {
             Fault::Damage if world.machines().any(|(_, machine)| machine.is_damaged()) => {}
             Fault::Damage => world.damage(node),
         }
+    }
+
+    fn pause(&mut self, world: &mut World, node: NodeId, end: Duration) {
+        world.pause(node);
+        for peer in world.nodes().into_iter().filter(|peer| *peer != node) {
+            self.plan(world.now() + SILENCE_MAX, Consequence::GiveUp(peer, node));
+            self.plan(end, Consequence::Heal(peer, node));
+        }
+        self.plan(end, Consequence::Resume(node));
     }
 
     /// Frames are under way for ever, until somebody gives the link up or the network is well again.
@@ -242,6 +255,7 @@ impl Faults {
                 world.mesh.release(from, to, None);
                 world.mesh.heal_one_way(from, to);
             }
+            Consequence::Silence(from, to) => self.silence(world, from, to),
             Consequence::Resume(node) => world.resume(node),
         }
     }

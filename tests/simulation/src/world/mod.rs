@@ -403,6 +403,10 @@ impl World {
         self.machine(node).paused_since.get_or_insert(now);
     }
 
+    pub(crate) fn is_paused(&self, node: NodeId) -> bool {
+        self.machines[&node].paused_since.is_some()
+    }
+
     pub(crate) fn resume(&mut self, node: NodeId) {
         let (now, deaf_for) = (self.now, self.dice.millis(0, 20));
         let machine = self.machine(node);

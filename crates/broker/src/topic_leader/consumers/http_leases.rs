@@ -23,7 +23,7 @@ impl Consumers {
         while let Some(request) = self.http_requests.pop_stored() {
             self.answer(request, dispatcher, shared, now);
         }
-        if self.stalls.look(shared.topic.is_confirmed, now) {
+        if self.stalls.look(shared.context.is_confirmed, now) {
             self.expire_http_leases(dispatcher, shared, now);
         }
         // Before all claims are here, the leases of the last leader look lost.
@@ -88,7 +88,7 @@ impl Consumers {
             result,
         };
         let grant = leases_to_log(&request, dispatcher, shared);
-        let is_sure = shared.topic.is_confirmed
+        let is_sure = shared.context.is_confirmed
             && grant.is_none()
             && request.said.only_holds()
             && request.result.as_ref().is_ok_and(|done| !done.contains(&Settled::LOST));

@@ -108,7 +108,7 @@ impl Dispatcher {
             return;
         };
         let budget = served.report_in_flight(&context.in_flight_budget);
-        if self.awaited.is_some() || !topic.is_confirmed || context.is_stopped || found.is_paused() {
+        if self.awaited.is_some() || !context.is_confirmed || context.is_stopped || found.is_paused() {
             return;
         }
         self.is_short_of_room |= !room.in_state;

@@ -210,7 +210,7 @@ impl TopicLeader {
 
     /// Whether a majority has confirmed the leadership, as last looked at.
     pub(crate) fn set_confirmed(&mut self, is_confirmed: bool) {
-        let was_confirmed = std::mem::replace(&mut self.common.topic.is_confirmed, is_confirmed);
+        let was_confirmed = std::mem::replace(&mut self.common.context.is_confirmed, is_confirmed);
         if is_confirmed && !was_confirmed {
             self.dispatcher.dispatch_all(&mut self.common.lend());
         }
@@ -358,7 +358,7 @@ impl TopicLeader {
             proposal,
             self.publishing.sheds_at(pipeline),
             pipeline.is_held().then(|| topic.stepped_at + HOLD_RECHECK),
-            (!topic.is_confirmed).then(|| topic.stepped_at + CONFIRMATION_RECHECK),
+            (!self.common.context.is_confirmed).then(|| topic.stepped_at + CONFIRMATION_RECHECK),
         ];
         times.into_iter().flatten().min()
     }

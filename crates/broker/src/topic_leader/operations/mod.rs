@@ -321,7 +321,7 @@ impl Asked {
                 | Work::CheckWitness { .. }
                 | Work::Read(Read::Settings),
                 _,
-            ) if !leader.topic.is_confirmed => Ok(Next::Wait),
+            ) if !leader.context.is_confirmed => Ok(Next::Wait),
             (Work::History { request, read }, _) => match read.take() {
                 Some(Ok(traced)) => Ok(Next::Answer(Answer::Traced(traced))),
                 Some(Err(error)) => Err(unavailable(format!("the log cannot be read: {error}"))),

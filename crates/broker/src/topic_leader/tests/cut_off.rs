@@ -91,7 +91,7 @@ fn verdict_after(happened: impl FnOnce(&mut TopicRoles, Monotonic) -> Monotonic)
         place: None,
         _room: BodyRoom::Nothing,
     };
-    leader.set_confirmed(true, false);
+    leader.set_confirmed(true);
     leader.input(TopicInput::Client(ClientRequest::Publish(publish)), now);
     let proposed: Vec<BytesMut> = leader
         .step(now)

@@ -5,6 +5,7 @@
 
 mod check;
 mod names;
+mod reader;
 mod worker;
 
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -16,6 +17,7 @@ use nsquorum_topic::{LogTime, NewMessage};
 
 use self::check::{IN_FLIGHT_MAX, Record};
 use self::names::{channel, topic};
+use self::reader::Reader;
 use self::worker::Worker;
 use crate::dice::Dice;
 use crate::records::replicated::ReplicatedLog;
@@ -39,6 +41,7 @@ pub(crate) enum Levels {
 pub(crate) struct Leasing {
     dice: Dice,
     workers: Vec<Worker>,
+    reader: Reader,
     record: Record,
     log: Option<ReplicatedLog>,
     is_set_up: bool,
@@ -75,6 +78,7 @@ impl Leasing {
         Self {
             dice: Dice::new(seed, "leasing"),
             workers: (0..WORKERS).map(|number| Worker::new(seed, number)).collect(),
+            reader: Reader::default(),
             record: Record::default(),
             log: None,
             is_set_up: false,
@@ -106,6 +110,7 @@ impl Leasing {
         for (node, machine) in world.machines() {
             log.follow(node, &machine.disk.store());
         }
+        self.reader.act(world, log.state().next_seq());
     }
 
     fn produce(&mut self, world: &World) {

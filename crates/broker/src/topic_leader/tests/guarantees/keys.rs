@@ -220,7 +220,7 @@ fn after_a_failed_lookup_the_publish_waits_for_another_leader() {
 #[test]
 fn the_only_replica_refuses_the_publish_whose_lookup_fails_and_no_other() {
     let mut rig = Rig::new(DEDUP);
-    rig.roles.set_confirmed(true, true);
+    rig.roles.set_only_replica(true);
     rig.group.log.damaged_keys.insert("b".into());
     let answers = ["a", "b", "c"].map(|words| rig.start_publish(words, 0));
     rig.settle();
@@ -329,7 +329,7 @@ fn only_a_given_order_key_makes_the_same_bytes_another_message() {
 #[test]
 fn an_unreadable_original_refuses_its_duplicate_until_its_key_has_expired() {
     let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=10s"));
-    rig.roles.set_confirmed(true, true);
+    rig.roles.set_only_replica(true);
     rig.publish("a");
     (rig.group.log.damaged_entry, rig.group.log.is_cached) = (Some(rig.last_applied()), false);
     let answers = ["a", "b"].map(|words| rig.start_publish(words, 0));

@@ -483,9 +483,9 @@ fn a_leader_that_has_stood_still_or_lost_its_majority_waits_for_renewals() {
         if has_majority {
             rig.now = rig.now + 2 * LEASE;
         } else {
-            rig.roles.set_confirmed(false, false);
+            rig.roles.set_confirmed(false);
             rig.pass_ms(2 * LEASE_MS);
-            rig.roles.set_confirmed(true, false);
+            rig.roles.set_confirmed(true);
         }
         rig.pass_ms(4000);
         assert!(rig.is_done(token, Extend(LEASE)));

@@ -142,7 +142,7 @@ fn only_finishing_the_first_message_of_a_key_frees_it() {
 /// The only replica cannot read message 2. Message 3 lies behind the next index point.
 fn stopped_at_damage() -> (Rig, usize) {
     let mut rig = ordered("");
-    rig.roles.set_confirmed(true, true);
+    rig.roles.set_only_replica(true);
     let padding = "p".repeat(INDEX_POINT_BYTES as usize);
     rig.publish("a/x");
     rig.publish(&format!("b/y/{padding}"));

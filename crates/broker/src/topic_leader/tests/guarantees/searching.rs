@@ -68,13 +68,13 @@ fn keys_are_found_without_the_log_and_an_unreadable_log_is_never_called_searched
 fn searches_and_settings_wait_for_a_majority_and_lists_do_not() {
     let mut rig = Rig::new(DEDUP);
     rig.publish("a");
-    rig.roles.set_confirmed(false, false);
+    rig.roles.set_confirmed(false);
     let mut found = rig.start_operation(Operation::Find("a".into(), NEWEST));
     assert_eq!((rig.peek_ids("count=1"), found.try_recv().is_ok()), (vec![1], false));
     let mut settings = rig.start_operation(Operation::Read(nsquorum_api::Read::Settings));
     rig.settle();
     assert!(settings.try_recv().is_err());
-    rig.roles.set_confirmed(true, false);
+    rig.roles.set_confirmed(true);
     rig.settle();
     assert!(found.try_recv().unwrap().is_ok() && settings.try_recv().unwrap().is_ok());
 }
