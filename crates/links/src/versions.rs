@@ -39,8 +39,8 @@ impl ProtocolVersions {
             "the peer"
         };
         format!(
-            "this node speaks {self} of the protocol between nodes, the peer {peer}: upgrade {first} first, and leave \
-             no release out"
+            "this node speaks {self} of the protocol between nodes, the peer {peer}: upgrade {first} too. Releases \
+             that are so far apart cannot run side by side"
         )
     }
 }
@@ -82,10 +82,10 @@ mod tests {
         let (old, new) = (versions(1, 1), versions(3, 4));
         assert_eq!(
             old.advice(new),
-            "this node speaks version 1 of the protocol between nodes, the peer versions 3 to 4: upgrade this node \
-             first, and leave no release out"
+            "this node speaks version 1 of the protocol between nodes, the peer versions 3 to 4: upgrade this node too. \
+             Releases that are so far apart cannot run side by side"
         );
-        assert!(new.advice(old).contains("upgrade the peer first"));
+        assert!(new.advice(old).contains("upgrade the peer too"));
     }
 
     #[test]

@@ -87,10 +87,10 @@ pub fn go_on_alone(
     }
     // The metadata says which topics are there: they have to be, on disk.
     durably(|done| store.flush(done))?;
-    let level = state.feature_level();
     let beginning = NewBeginning {
         node,
-        level_to_keep: (state.nodes.level_of(node) > Some(level)).then_some(level),
+        // At least that of the batches above, so that an older release refuses the directory as a whole.
+        level: state.feature_level().max(FeatureLevel::PREVIOUS),
         ids_used: ids_used(state.highest_id(&next_seqs), now),
         next_seqs,
         left_out,

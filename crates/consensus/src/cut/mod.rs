@@ -54,8 +54,7 @@ impl Cuts {
         drop(self.here.freezer.set(freezer));
     }
 
-    /// Freezes each source for the backup with that number, and returns the cut's number. The cluster must have
-    /// [`FeatureLevel::new(12)`](nsquorum_ids::FeatureLevel::new(12)).
+    /// Freezes each source for the backup with that number, and returns the cut's number.
     ///
     /// # Errors
     /// Why what the sources have frozen is no cut. Another attempt may succeed.

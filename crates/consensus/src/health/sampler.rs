@@ -109,11 +109,14 @@ impl HealthSampler {
         }
         let is_being_removed =
             metadata.nodes.is_removed(me) || metadata.nodes.is_leaving(me) && metadata.removable_nodes().contains(&me);
+        // Members of an older release may go on serving. They must not send this node clients, replicas or leaderships.
+        // A new cluster has no topic, and its nodes must be fit for the first one.
+        let waits_for_members = !metadata.may_serve() && metadata.topic_count() > 0 && !others.is_empty();
         report.verdict = if self.judged.is_withdrawn() {
             self.judged
         } else if !self.board.has_majority(&membership) {
             Verdict::NoMajority
-        } else if is_being_removed || self.board.stop_stage() == StopStage::Leaving {
+        } else if is_being_removed || waits_for_members || self.board.stop_stage() == StopStage::Leaving {
             Verdict::Leaving
         } else {
             self.judged

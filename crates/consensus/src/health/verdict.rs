@@ -23,7 +23,7 @@ pub enum Verdict {
     SlowDisk,
     /// It is sick, and goes on serving until the other nodes are known to do better.
     Sick(Sickness),
-    /// It is about to stop, or to be removed.
+    /// It is about to stop or to be removed, or it runs no topic until other members are upgraded.
     Leaving,
     /// It is sick, and has withdrawn.
     Out(Sickness),

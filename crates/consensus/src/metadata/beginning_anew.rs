@@ -19,8 +19,8 @@ use crate::raft::{RaftMembership, encode_membership};
 pub struct NewBeginning {
     /// The node that goes on.
     pub node: NodeId,
-    /// The old cluster's level, if the node has announced a higher one. Alone, it would raise the level at once.
-    pub level_to_keep: Option<FeatureLevel>,
+    /// The new cluster's level until its first start. Alone, the node would rise to whatever it has announced last.
+    pub level: FeatureLevel,
     /// Every id up to here may belong to a message that is lost. New messages get higher ones.
     pub ids_used: u64,
     /// The next message's number of each topic of whose log something is left, by group. All other topics are empty.
@@ -54,12 +54,10 @@ impl NewBeginning {
             group: group.get(),
             last_seq: self.next_seqs[group].get() - 1,
         }));
-        if let Some(level) = self.level_to_keep {
-            commands.push(MetadataCommand::AnnounceLevel {
-                node: self.node.get(),
-                level: level.get(),
-            });
-        }
+        commands.push(MetadataCommand::AnnounceLevel {
+            node: self.node.get(),
+            level: self.level.get(),
+        });
         let as_numbers =
             |terms: &BTreeMap<GroupId, Term>| terms.iter().map(|(group, term)| (group.get(), term.get())).collect();
         commands.push(MetadataCommand::BeginAnew(Remains {

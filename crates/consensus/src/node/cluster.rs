@@ -58,7 +58,7 @@ pub trait Cluster: Send + Sync {
     }
 
     /// The same for an administrator. `request`, here and below, is an id under which the change takes effect at most
-    /// once. It needs [`FeatureLevel::new(9)`](nsquorum_ids::FeatureLevel::new(9)).
+    /// once.
     fn create_topic_once(
         &self,
         name: TopicName,

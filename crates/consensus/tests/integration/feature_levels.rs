@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use nsquorum_consensus::{Cluster as _, ConsensusError};
+use nsquorum_consensus::{Cluster as _, ConsensusError, Verdict};
 use nsquorum_ids::FeatureLevel;
 use nsquorum_virtual_time::in_virtual_time;
 
@@ -36,10 +36,12 @@ fn no_topic_runs_until_the_last_member_has_announced_the_previous_level() {
         let waited = tokio::time::timeout(WATCHED_FOR, last.wait_for_serving_level()).await;
         assert!(waited.is_err());
         assert!(cluster.ids().into_iter().all(|id| cluster.topic(id, group).is_none()));
+        assert_eq!(last.verdict(node(1)), Verdict::Leaving, "others must not count on it");
 
         within(last.announce_level(FeatureLevel::PREVIOUS)).await.unwrap();
         let mut ledger = Ledger::default();
         cluster.write(group, "first", &mut ledger).await;
+        until("it is fit", || (last.verdict(node(1)) == Verdict::Fit).then_some(())).await;
         ledger.settle(&mut cluster, group).await;
     });
 }

@@ -311,7 +311,7 @@ async fn releases_that_are_too_far_apart_are_told_which_to_upgrade() {
         peer: versions(1, 2),
     });
     new.until_down(TWO, refused).await;
-    assert!(refused.to_string().contains("upgrade the peer first"));
+    assert!(refused.to_string().contains("upgrade the peer too"));
     assert!(old.diary.events().is_empty());
 }
 

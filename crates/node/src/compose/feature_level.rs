@@ -57,10 +57,15 @@ fn reason_to_wait(cluster: &ClusterNode, peering: &Peering) -> Option<String> {
     let missing = metadata
         .members()
         .filter(|member| metadata.nodes.level_of(*member).is_none_or(|level| level < needed));
+    let ways_out = if metadata.topic_count() == 0 {
+        "If a member has lost its directory, empty the directories of all nodes: the cluster has no topic yet"
+    } else {
+        "Or go back to the release that this node had before. If a member is lost for good, remove it with that \
+         release, or use `nsquorum recover --into`"
+    };
     Some(format!(
-        "waiting for {} to announce feature level {needed}; the cluster has level {}. Stop and upgrade those nodes \
-         too, and start them without a hold below {needed}. Or start the release that this node had before. If one \
-         of them is lost for good, remove it with that release, or use `nsquorum recover --into`",
+        "waiting for {} to announce feature level {needed}; the cluster has level {}. Start this release on every \
+         member, without a hold below {needed}. {ways_out}",
         peering.names_of(missing, &metadata),
         metadata.feature_level(),
     ))

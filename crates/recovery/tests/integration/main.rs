@@ -399,6 +399,24 @@ fn directories_of_different_clusters_are_refused() {
 }
 
 #[test]
+fn recovered_data_have_their_level_and_at_least_the_previous_one() {
+    let old = FeatureLevel::new(FeatureLevel::PREVIOUS.get() - 1);
+    for (before, after) in [
+        (old, FeatureLevel::PREVIOUS),
+        (FeatureLevel::PREVIOUS, FeatureLevel::PREVIOUS),
+        (FeatureLevel::CURRENT, FeatureLevel::CURRENT),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::new(dir.path(), 1);
+        node.topic(ORDERS).publish("one");
+        node.raise_level(before.get());
+        node.stop();
+        recover(&[dir.path()], &[]).unwrap();
+        assert_eq!(check(dir.path()).metadata.unwrap().feature_level(), after);
+    }
+}
+
+#[test]
 fn data_of_a_later_release_are_refused_and_not_called_damaged() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::new(dir.path(), 1);

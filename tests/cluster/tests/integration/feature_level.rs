@@ -30,7 +30,7 @@ async fn nodes_wait_for_the_last_member_and_name_it() {
         let names_it = until("the node names the missing member", START_DEADLINE, async || {
             let ready = get(&http, "/ready?wait=false").await;
             Ok(ready.is_ok_and(|ready| {
-                ready.status == 503 && ready.text.contains(&reason) && ready.text.contains("recover")
+                ready.status == 503 && ready.text.contains(&reason) && ready.text.contains("no topic yet")
             }))
         });
         names_it.await.unwrap();

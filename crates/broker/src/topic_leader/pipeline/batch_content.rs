@@ -260,7 +260,7 @@ impl BatchContent {
             let channel = kind.channel;
             let ranges = ranges_of(seqs);
             builder.push_event(&match kind.drop_cause {
-                _ if kind.is_late => Event::Leases {
+                _ if kind.is_after_lease => Event::Leases {
                     channel,
                     change: LeaseChange::LateFinish(ranges),
                 },

@@ -28,7 +28,7 @@ pub(in crate::topic_leader) struct FinishKind {
     pub(in crate::topic_leader) drop_cause: Option<DropCause>,
     /// Whether it goes into the log as [`nsquorum_topic::LeaseChange::LateFinish`]. The message may be back in its
     /// queue meanwhile, and must not be delivered.
-    pub(in crate::topic_leader) is_late: bool,
+    pub(in crate::topic_leader) is_after_lease: bool,
 }
 
 impl FinishKind {
@@ -37,7 +37,7 @@ impl FinishKind {
         Self {
             channel,
             drop_cause: None,
-            is_late: false,
+            is_after_lease: false,
         }
     }
 
@@ -46,7 +46,7 @@ impl FinishKind {
         Self {
             channel,
             drop_cause: Some(DropCause::Handled),
-            is_late: true,
+            is_after_lease: true,
         }
     }
 }

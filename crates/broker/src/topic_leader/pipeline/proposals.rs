@@ -126,7 +126,6 @@ pub(in crate::topic_leader) struct Pipeline {
     not_before: Monotonic,
     next_seq: Seq,
     next_ticket: u64,
-    /// Of the next batch.
     deferred_waiting: u64,
     /// Channels whose creation waits or is under way.
     creating: usize,
@@ -416,7 +415,7 @@ impl Pipeline {
             FinishKind {
                 channel,
                 drop_cause: Some(cause),
-                is_late: false,
+                is_after_lease: false,
             },
             seq,
             now,
@@ -427,7 +426,7 @@ impl Pipeline {
     pub(in crate::topic_leader) fn is_finishing_late(&self, channel: ChannelIncarnation, seq: Seq) -> bool {
         self.unapplied_finishes()
             .flat_map(|finishes| of_channel(finishes, channel))
-            .any(|(kind, seqs)| kind.is_late && seqs.contains(&seq))
+            .any(|(kind, seqs)| kind.is_after_lease && seqs.contains(&seq))
     }
 
     /// The FINs of each batch that is under way, and then those that wait.
