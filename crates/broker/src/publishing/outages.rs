@@ -74,6 +74,7 @@ impl Outages {
             | PublishError::KeyReusedWithin
             | PublishError::InBatch(_)
             | PublishError::DeferTooLong
+            | PublishError::DuplicateInFlight(_)
             | PublishError::BehindRefusal
             | PublishError::RunBusy
             | PublishError::TopicHasSettings

@@ -291,6 +291,10 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
             answer.id = Some(id.0);
             messages::PublishResult::KeyReused
         }
+        Err(PublishError::DuplicateInFlight(id)) => {
+            answer.id = Some(id.0);
+            messages::PublishResult::TooManyDeferred
+        }
         Err(error) => {
             // The others are refused where the client is: no other node is asked.
             let known = PUBLISH_ERRORS.into_iter().find(|(known, _)| known == error);
@@ -315,6 +319,7 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
             .map(Id)
             .map_or(Receipt::Unchecked, Receipt::Stored)),
         (messages::PublishResult::Stored, Some(id)) => Ok(Receipt::Checked { id, duplicates }),
+        (messages::PublishResult::TooManyDeferred, Some(id)) => Err(PublishError::DuplicateInFlight(id)),
         (messages::PublishResult::Forwarded, _) => {
             let mut refused = Vec::with_capacity(answer.refused.len());
             for refusal in &answer.refused {

@@ -127,7 +127,7 @@ fn of_keys(known: &Known<'_>, figures: &TopicFigures) -> impl Iterator<Item = Pr
         warning(Code::DoubtfulKeys, (topic, None), Some(at), text, advice.to_owned())
     });
     let dropped = figures.dropped_retry.filter(is_recent).map(|Incident { id, at }| {
-        let text = format!("topic {topic} got a deferred duplicate of a message in flight; retry with REQ");
+        let text = format!("topic {topic} was forwarded a deferred duplicate of a due message; retry with REQ");
         let advice = format!(
             "It was not stored. If a consumer retries by publishing, its retries are lost: the last was of {id}."
         );

@@ -32,7 +32,7 @@ pub(in crate::topic_leader) struct Observations {
     pub(in crate::topic_leader) counts: KeyCounts,
     /// The last message that was stored with a doubtful key.
     pub(in crate::topic_leader) doubtful: Option<Incident>,
-    /// The last deferred duplicate of a message in flight. That is how some frameworks retry, and then they finish it.
+    /// The last forwarded deferred duplicate of a message that was due. Some frameworks retry so, and then finish it.
     pub(in crate::topic_leader) dropped_retry: Option<Incident>,
 }
 
@@ -181,6 +181,9 @@ impl<'a> VerdictDraft<'a> {
             };
             is_checked &= looked_up.first.is_some();
             match self.judge_message(message, looked_up)? {
+                Fate::Duplicate(seq) | Fate::Ignored(seq) if message.defer_ms > 0 && self.is_in_flight(seq) => {
+                    return Ok(Err(PublishError::DuplicateInFlight(self.known.id(seq))));
+                }
                 Fate::Stored(seq) | Fate::Duplicate(seq) | Fate::Ignored(seq) => _ = first.get_or_insert(seq),
                 // The key's holder is in this same publish, so its id will never exist.
                 Fate::Refused(PublishError::KeyReused(id)) if id >= self.known.id(self.begin) => {
@@ -530,7 +533,8 @@ impl<'a> VerdictDraft<'a> {
     }
 
     fn drop_duplicate(&mut self, message: &NewMessage, seq: Seq) {
-        if message.defer_ms > 0 && self.may_be_retry_of(seq) {
+        // A forwarded publish can arrive after the `FIN` of its original, so it is enough that the original is due.
+        if self.is_forwarded && message.defer_ms > 0 && self.is_due(seq) {
             self.changes.observations.dropped_retry = Some(self.incident(message, seq));
         }
         self.changes.observations.counts.duplicates += 1;
@@ -538,13 +542,12 @@ impl<'a> VerdictDraft<'a> {
         self.keys.push(None);
     }
 
-    /// Whether a consumer may have published this message again. A forwarded publish can arrive after its `FIN`,
-    /// so there it is enough that the message is due.
-    fn may_be_retry_of(&self, seq: Seq) -> bool {
-        if self.is_forwarded {
-            let state = self.known.state;
-            return seq < state.readable_end() && state.queue.deferrals.due_of(seq).is_none();
-        }
+    fn is_due(&self, seq: Seq) -> bool {
+        let state = self.known.state;
+        seq < state.readable_end() && state.queue.deferrals.due_of(seq).is_none()
+    }
+
+    fn is_in_flight(&self, seq: Seq) -> bool {
         self.known
             .channels
             .iter()

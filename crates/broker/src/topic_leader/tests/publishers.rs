@@ -142,6 +142,7 @@ impl Publishers {
                     | PublishError::NoRightToCreate
                     | PublishError::TopicFull
                     | PublishError::DeferTooLong
+                    | PublishError::DuplicateInFlight(_)
                     | PublishError::BehindRefusal
                     | PublishError::RunBusy
                     | PublishError::InBatch(_)

@@ -397,13 +397,13 @@ fn a_dead_letter_stays_in_its_view_if_its_key_expires_during_a_release() {
 }
 
 #[test]
-fn a_deferred_duplicate_of_a_message_in_flight_is_reported() {
+fn a_deferred_duplicate_of_a_message_in_flight_fails() {
     let mut rig = Rig::new(DEDUP);
     rig.publish("a b");
     rig.subscribe("billing", 1);
-    for (words, defer_ms, reported) in [("a", 0, None), ("b", 500, None), ("a", 500, Some(Id(1)))] {
-        rig.try_publish(words, defer_ms).unwrap();
-        assert_eq!(rig.figures().dropped_retry.map(|last| last.id), reported);
+    let in_flight = Some(PublishError::DuplicateInFlight(Id(1)));
+    for (words, defer_ms, refusal) in [("a", 0, None), ("b", 500, None), ("a", 500, in_flight)] {
+        assert_eq!(rig.try_publish(words, defer_ms).err(), refusal);
     }
 }
 
