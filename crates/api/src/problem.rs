@@ -128,8 +128,6 @@ pub enum ProblemCode {
     ResendIncomplete,
     /// A forwarding node has refused a channel that the cluster lacks.
     ChannelRefused,
-    /// A forwarding node has found an unrelated cluster at its addresses.
-    ClusterChanged,
     /// The reports of a forwarding node do not reach its cluster.
     NotReporting,
     /// A forwarding node has released copies before their time, for lack of room.

@@ -14,6 +14,7 @@ use nsquorum_topic::Seq;
 
 use crate::auth::AuthSettings;
 use crate::client_memory::ClientMemory;
+use crate::drain::Drain;
 use crate::tls::ServerTls;
 
 /// A stored message whose body does not match the checksum that was made where it entered.
@@ -56,8 +57,8 @@ pub struct FrontendConfig {
     pub release: String,
     /// A publish without an answer for this long fails (its outcome is then unknown).
     pub publish_timeout: Duration,
-    /// When the node stops, a consumer has so long to settle the messages that it holds. May be zero.
-    pub consumer_drain: Duration,
+    /// Lets consumers settle the messages that they hold before the node stops.
+    pub drain: Drain,
     /// The name under which others reach this node (`/info`).
     pub broadcast_address: String,
     /// The name of the machine (`/info`).

@@ -44,8 +44,8 @@ impl TcpServer {
         }
     }
 
-    /// Serves until `stop`; then accepts nothing more, lets consumers drain and publishes in progress be answered (up
-    /// to the publish timeout), and closes.
+    /// Serves until `stop`; then accepts nothing more, lets publishes in progress be answered (up to the publish
+    /// timeout), and closes.
     ///
     /// Boxed, so that connections are compiled in this crate, which the quick build optimises.
     pub fn serve(self, port: Port, stop: StopSignal) -> BoxFuture<'static, ()> {
@@ -53,7 +53,7 @@ impl TcpServer {
     }
 
     async fn accept(self, port: Port, stop: StopSignal) {
-        let stop_time_max = self.config.consumer_drain + self.config.publish_timeout + STOP_GRACE;
+        let stop_time_max = self.config.publish_timeout + STOP_GRACE;
         let connection = |socket, address, place| self.connection(socket, address, place, stop.clone());
         let cut = nsquorum_http::accept(port, stop_time_max, stop.clone(), connection).await;
         if cut > 0 {

@@ -245,7 +245,7 @@ async fn serve(
     report_serving(args, &addresses)?;
 
     let ending = wait_for_end(&mut signals, &node, args).await;
-    stop_serving(&node, stop, servers, statsd, args).await;
+    stop_serving(&node, &config.drain, stop, servers, statsd, args).await;
     stop_node(node, forwarding, args).await?;
     ending
 }
@@ -278,6 +278,7 @@ fn report_serving(args: &ServeArgs, addresses: &Addresses) -> anyhow::Result<()>
 
 async fn stop_serving(
     node: &Node,
+    drain: &nsquorum_frontend::Drain,
     stop: StopSource,
     mut servers: JoinSet<()>,
     statsd: Option<statsd::Statsd>,
@@ -285,10 +286,8 @@ async fn stop_serving(
 ) {
     let stopping = async {
         // First, because a supervisor may kill the process while it waits for its clients.
-        node.hand_over(args.consumer_drain.is_some()).await;
-        if let Some(up_to) = args.consumer_drain {
-            tracing::info!(?up_to, "waiting for consumers to finish the messages that they hold");
-        }
+        node.hand_over(!args.consumer_drain.is_zero()).await;
+        drain.run().await;
         stop.stop();
         while servers.join_next().await.is_some() {}
     };
@@ -331,7 +330,7 @@ async fn stop_node(node: Node, forwarding: Option<Forwarding>, args: &ServeArgs)
     };
     node.stop().await?;
     tracing::info!("stopped");
-    Ok(drained?)
+    drained
 }
 
 impl Listeners {

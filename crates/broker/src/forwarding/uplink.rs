@@ -45,11 +45,7 @@ pub(super) struct Uplink<D> {
 
 impl<D: Destination> Uplink<D> {
     pub(super) fn new(broker: Broker, host: Arc<Host>, destination: D) -> Self {
-        let mut allegiance = Allegiance::new(
-            host.keeps(),
-            destination.address_count(),
-            broker.environment().clock.now(),
-        );
+        let mut allegiance = Allegiance::new(destination.address_count(), broker.environment().clock.now());
         if let Some(metadata) = broker.cluster().metadata() {
             for index in 0..destination.address_count() {
                 if metadata.hosts().addresses().contains(&destination.address(index)) {
@@ -134,12 +130,6 @@ impl<D: Destination> Uplink<D> {
         match choice {
             Choice::Stay => {}
             Choice::Follow(sighting) => self.follow(sighting).await?,
-            Choice::FallBackOn(sighting) => {
-                let cluster = sighting.cluster.id;
-                tracing::warn!(%cluster, "another cluster answers in place of this node's, and gets the messages");
-                self.follow(sighting).await?;
-                self.host.note_changed_cluster(cluster);
-            }
             Choice::Wait(cause) => return Err(cause),
         }
         if self.broker.cluster().followed_cluster() != Some(found) {

@@ -43,8 +43,6 @@ pub struct HostSettings {
 /// What a forwarding node warns of.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostWarnings {
-    /// The cluster that it has begun to forward to, although that is no restore of its own.
-    pub changed_to: Option<ClusterId>,
     /// Why its reports fail.
     pub report_failure: Option<String>,
     /// Channels that it has refused, and that the cluster is not known to have.
@@ -91,7 +89,6 @@ struct Dated<T> {
 struct Findings {
     rival: Option<ClusterId>,
     early_release_at: Option<Monotonic>,
-    changed_to: Option<Dated<ClusterId>>,
     report_failure: Option<Dated<String>>,
     refused_channels: BTreeMap<ChannelOfTopic, Monotonic>,
 }
@@ -224,13 +221,6 @@ impl Host {
         self.findings.lock().rival = rival;
     }
 
-    pub(crate) fn note_changed_cluster(&self, cluster: ClusterId) {
-        self.findings.lock().changed_to = Some(Dated {
-            since: self.clock.now(),
-            what: cluster,
-        });
-    }
-
     pub(crate) fn note_early_release(&self) {
         self.findings.lock().early_release_at = Some(self.clock.now());
     }
@@ -263,16 +253,12 @@ impl Host {
         let now = self.clock.now();
         let of_topics = self.warnings_of_topics(stranded_at);
         let mut findings = self.findings.lock();
-        findings
-            .changed_to
-            .take_if(|change| now.since(change.since) >= SHOWN_FOR);
         findings.refused_channels.retain(|_, at| now.since(*at) < SHOWN_FOR);
         let lasting_failure = findings
             .report_failure
             .as_ref()
             .filter(|failure| now.since(failure.since) >= FAILURE_SHOWN_AFTER);
         HostWarnings {
-            changed_to: findings.changed_to.as_ref().map(|change| change.what),
             report_failure: lasting_failure.map(|failure| failure.what.clone()),
             refused_channels: findings.refused_channels.keys().cloned().collect(),
             rival: findings.rival,

@@ -560,14 +560,12 @@ impl Machine {
         }
     }
 
-    /// The node stops. A consumer may first settle what it holds, for up to `--consumer-drain`.
+    /// The node is about to stop. A consumer may first settle what it holds, for up to `--consumer-drain`.
     pub(crate) fn drain(&mut self, now: Monotonic) {
-        let time = self.config.consumer_drain;
         if let Some(consumer) = &mut self.consumer
-            && !time.is_zero()
             && self.phase == Phase::Open
         {
-            consumer.drain(now + time);
+            consumer.drain(now + self.config.drain.time());
         } else {
             self.stop(now);
         }

@@ -36,6 +36,7 @@ use super::request::{AwaitedResult, End, PublishRequest, Request};
 use crate::auth::{self, AuthError, Credentials};
 use crate::busy_queue::BusyQueue;
 use crate::config::{Corruption, FrontendConfig};
+use crate::drain::{DrainTicket, Draining};
 use crate::metrics::FrontendMetrics;
 use crate::registry::ConnectionRecord;
 use crate::seats::{NoSeat, Seat, Seats};
@@ -78,13 +79,6 @@ pub(crate) struct ConnectionParts {
     /// Empty for one that comes through the file system.
     pub(crate) remote_ip: String,
     pub(crate) stop: StopSignal,
-}
-
-/// Why the node ends a connection that has done nothing wrong.
-enum StopCause {
-    NodeStops,
-    /// Its place is needed, it has lost its rights, or an operator has asked for it.
-    Evicted,
 }
 
 /// Why a poll of the shell has ended.
@@ -224,7 +218,11 @@ struct Shell {
     buffers_held: bool,
     /// What was written may still be in a layer above the socket.
     unflushed: bool,
-    stop: Option<Waiting<StopCause>>,
+    /// The node stops, or the connection's place is needed, it has lost its rights, or an operator wants it closed.
+    stop: Option<Waiting<()>>,
+    /// Of a consumer. The drain waits for as long as this is held.
+    drain_ticket: Option<DrainTicket>,
+    drain_begins: Option<Waiting<()>>,
     /// The connection was stopped while the node let no client in.
     is_locked_out: bool,
 }
@@ -255,9 +253,9 @@ impl Shell {
         let (given_up, closed) = (Arc::clone(&place), Arc::clone(&record));
         let stop = async move {
             tokio::select! {
-                () = stop.stopped() => StopCause::NodeStops,
-                () = given_up.given_up() => StopCause::Evicted,
-                () = closed.closing.notified() => StopCause::Evicted,
+                () = stop.stopped() => {}
+                () = given_up.given_up() => {}
+                () = closed.closing.notified() => {}
             }
         };
         let address = remote_ip.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
@@ -296,6 +294,8 @@ impl Shell {
             buffers_held: false,
             unflushed: false,
             stop: Some(Box::pin(stop)),
+            drain_ticket: None,
+            drain_begins: None,
             is_locked_out: false,
         }
     }
@@ -319,7 +319,7 @@ impl Shell {
         let handshake = match self.stop.as_mut() {
             Some(stop) => tokio::select! {
                 handshake = handshake => handshake,
-                _ = stop => return None,
+                () = stop => return None,
             },
             None => return None,
         };
@@ -423,15 +423,17 @@ impl Shell {
 
     fn poll_stop(&mut self, cx: &mut Context<'_>) {
         if let Some(stop) = &mut self.stop
-            && let Poll::Ready(cause) = stop.as_mut().poll(cx)
+            && stop.as_mut().poll(cx).is_ready()
         {
             self.stop = None;
             self.is_locked_out = self.config.access.admits_nobody();
-            let now = self.now().monotonic;
-            match cause {
-                StopCause::NodeStops => self.machine.drain(now),
-                StopCause::Evicted => self.machine.stop(now),
-            }
+            self.machine.stop(self.now().monotonic);
+        }
+        if let Some(begins) = &mut self.drain_begins
+            && begins.as_mut().poll(cx).is_ready()
+        {
+            self.drain_begins = None;
+            self.machine.drain(self.now().monotonic);
         }
     }
 
@@ -490,6 +492,17 @@ impl Shell {
                     channel,
                     msg_timeout,
                 } => {
+                    match self.config.drain.admit() {
+                        Ok(ticket) => {
+                            self.drain_begins = Some(Box::pin(ticket.clone().begun()));
+                            self.drain_ticket = Some(ticket);
+                            self.poll_stop(cx);
+                        }
+                        Err(draining) => {
+                            self.machine.subscribed(Err::<(), Draining>(draining), now.monotonic);
+                            continue;
+                        }
+                    }
                     match self.seats.take(&topic, &channel) {
                         Ok(seat) => self.seat = Some(seat),
                         Err(full) => {
@@ -556,8 +569,8 @@ impl Shell {
         if let Some(stop) = self.stop.take() {
             self.stop = Some(Box::pin(async move {
                 tokio::select! {
-                    cause = stop => cause,
-                    () = revoked.stopped() => StopCause::Evicted,
+                    () = stop => {}
+                    () = revoked.stopped() => {}
                 }
             }));
         }

@@ -152,13 +152,15 @@ impl HttpFrontend {
             settlements: items.iter().map(|item| item.settlement.clone()).collect(),
         };
         let unanswered = unanswered_polls(request)?;
+        let admitted = self.config.drain.admit();
+        let ticket = admitted.map_err(|draining| ErrorCode::Unavailable.because(draining.to_string()))?;
         self.broker
             .return_unanswered(&of.topic, &of.channel, unanswered)
             .await?;
 
         let (hangup, revoked) = (abandoned(request), self.config.access.revocation(request));
         let ended = async {
-            tokio::select! { () = hangup => {}, () = revoked => {} }
+            tokio::select! { () = hangup => {}, () = revoked => {}, () = ticket.begun() => {} }
         };
         let answer = self.broker.receive(&of.topic, &of.channel, poll, ended).await?;
         let bytes: usize = answer.messages.iter().map(|polled| polled.delivery.body.len()).sum();

@@ -137,7 +137,7 @@ impl TestNode {
             topology: settings.topology,
             release: "0.0.0".to_owned(),
             publish_timeout: settings.publish_timeout,
-            consumer_drain: Duration::ZERO,
+            drain: nsquorum_frontend::Drain::new(Duration::ZERO),
             broadcast_address: "node.example".to_owned(),
             hostname: "node".to_owned(),
             started_at: environment.clock.wall(),

@@ -138,12 +138,6 @@ pub(crate) fn of_this_host(warnings: &HostWarnings) -> Vec<Problem> {
         let advice = "Give its account the right again, or delete each retired topic on this node.";
         all.push(problem(Code::NotReporting, Warning, text, advice));
     }
-    if let Some(cluster) = warnings.changed_to {
-        let text = format!("this node now forwards to a cluster ({cluster}) that is no restore of its earlier one");
-        let advice =
-            "If that is a mistake, keep that cluster's disks. With --forward-keep this node would wait instead.";
-        all.push(problem(Code::ClusterChanged, Warning, text, advice));
-    }
     if let Some(cause) = &warnings.report_failure {
         let text = format!("this node's reports do not reach its cluster: {}", visible(cause));
         let advice = "So the cluster does not know this node's backlog.";

@@ -251,10 +251,11 @@ pub struct ServeArgs {
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse,
         help_heading = heading::MESSAGES)]
     pub publish_timeout: Duration,
-    /// When it stops, the node gives NSQ's consumers up to this time to finish the messages that they hold. Without
-    /// this flag it disconnects them at once, and others get those messages.
-    #[arg(long, value_name = "DURATION", value_parser = parse_drain_time, help_heading = heading::MESSAGES)]
-    pub consumer_drain: Option<Duration>,
+    /// When it stops, the node gives NSQ's consumers up to this time to finish the messages that they hold. With 0s
+    /// it disconnects them at once, and others get those messages.
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_drain_time,
+        help_heading = heading::MESSAGES)]
+    pub consumer_drain: Duration,
     /// Publishing or subscribing creates a topic only while the cluster has fewer than this many; 0 for never. The
     /// lowest number of all nodes counts.
     #[arg(long, value_name = "COUNT", default_value_t = 20_000, help_heading = heading::MESSAGES)]

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use nsquorum_api::ErrorCode;
 use nsquorum_api::host_report::NAME_BYTES_MAX;
 use nsquorum_broker::{Broker, FORWARD_CHANNEL, Host, HostSettings, Unforwarded, forward_topics};
@@ -23,6 +23,8 @@ pub(crate) use self::destination::HttpDestination;
 pub(crate) use self::role_file::refuse_forgotten_flag;
 use crate::cli::ServeArgs;
 use crate::compose::Node;
+use crate::process::exit::Exit;
+use crate::process::stopped::Stopped;
 
 /// So long a node that stops goes on forwarding, without `--forward-drain`.
 const LAST_FORWARDS_TIME_MAX: Duration = Duration::from_secs(5);
@@ -66,14 +68,11 @@ impl Forwarding {
         });
         let environment = broker.environment().clone();
         let directory = args.data_path.clone();
-        let keeps = host.keeps();
-        environment
-            .run_blocking(move || role_file::update(&directory, keeps))
-            .await?;
+        environment.run_blocking(move || role_file::write(&directory)).await?;
         let time_to_stop = destination.time_to_stop();
         let mut supervisor = JoinSet::new();
         supervisor.spawn(forward_topics(broker.clone(), Arc::clone(&host), destination));
-        if keeps {
+        if host.keeps() {
             supervisor.spawn(follow_space(
                 Arc::clone(&host),
                 args.data_path.clone(),
@@ -92,41 +91,35 @@ impl Forwarding {
     /// Forwards what is left. To be called when the clients are gone.
     ///
     /// # Errors
-    /// With `--forward-drain` only: unless the cluster is known to have every message.
-    pub(crate) async fn finish(self, drain: Option<Duration>) -> anyhow::Result<()> {
+    /// Unless the cluster is known to have every message. With `--forward-drain` it must confirm the copies too.
+    pub(crate) async fn finish(self, drain: Option<Duration>) -> Result<(), Stopped> {
         let left = self.forward_for(drain.unwrap_or(LAST_FORWARDS_TIME_MAX)).await;
         drop(tokio::time::timeout(SIGN_OFF_TIME_MAX, self.host.sign_off()).await);
-        if let Some(left) = left
-            && left.waiting + left.dead > 0
-        {
-            tracing::warn!(
-                left.waiting,
-                left.dead,
-                "the cluster lacks some messages; they stay on this disk"
-            );
+        match drain {
+            Some(_) => Ok(Self::check_drained(left).context("--forward-drain")?),
+            None => Self::check_forwarded(left).map(drop).map_err(|cause| Stopped {
+                exit: Exit::Degraded,
+                cause,
+            }),
         }
-        if drain.is_none() {
-            return Ok(());
-        }
-        let Some(Unforwarded {
-            waiting,
-            dead,
-            has_unconfirmed_copies,
-            has_stranded_copies,
-        }) = left
-        else {
-            bail!("--forward-drain: a topic does not answer, so the cluster may lack messages; keep this disk");
-        };
+    }
+
+    fn check_forwarded(left: Option<Unforwarded>) -> anyhow::Result<Unforwarded> {
+        let left = left.context("a topic does not answer, so the cluster may lack messages; keep this disk")?;
+        let Unforwarded { waiting, dead, .. } = left;
         if waiting + dead > 0 {
-            bail!("--forward-drain: messages are left ({waiting} waiting, {dead} dead); keep this disk");
+            bail!("messages are left ({waiting} waiting, {dead} dead); keep this disk");
         }
-        if has_stranded_copies {
-            bail!("--forward-drain: one cluster may lack messages that another has taken; keep this disk");
+        Ok(left)
+    }
+
+    fn check_drained(left: Option<Unforwarded>) -> anyhow::Result<()> {
+        let left = Self::check_forwarded(left)?;
+        if left.has_stranded_copies {
+            bail!("one cluster may lack messages that another has taken; keep this disk");
         }
-        if has_unconfirmed_copies {
-            bail!(
-                "--forward-drain: the cluster does not confirm the copies, and a restore may need them; keep this disk"
-            );
+        if left.has_unconfirmed_copies {
+            bail!("the cluster does not confirm the copies, and a restore may need them; keep this disk");
         }
         Ok(())
     }

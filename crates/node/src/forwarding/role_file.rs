@@ -1,12 +1,10 @@
-//! The note that a directory was last run with `--forward-keep`.
+//! The note that a directory is that of a forwarding node.
 //!
 //! Without `--forward-to` such a node would answer `OK` for messages that never reach the cluster.
 
-use std::io::ErrorKind;
 use std::path::Path;
 
-use anyhow::Context as _;
-use nsquorum_storage::replace_file;
+use nsquorum_storage::{ErrorClass, StorageError, replace_file};
 
 use crate::cli::ServeArgs;
 use crate::process::stopped::Stopped;
@@ -26,17 +24,16 @@ pub(crate) fn refuse_forgotten_flag(args: &ServeArgs) -> Result<(), Stopped> {
     )))
 }
 
-pub(super) fn update(directory: &Path, keeps: bool) -> anyhow::Result<()> {
-    let file = directory.join(NAME);
-    if keeps {
-        // A node must start on a full disk, to forward what it has.
-        if !file.exists() {
-            replace_file(directory, NAME, CONTENT)?;
-        }
+pub(super) fn write(directory: &Path) -> Result<(), StorageError> {
+    if directory.join(NAME).exists() {
         return Ok(());
     }
-    match std::fs::remove_file(&file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => removed.with_context(|| format!("cannot delete {}", file.display())),
+    match replace_file(directory, NAME, CONTENT) {
+        // A node must start on a full disk, to forward what it has.
+        Err(error) if error.class() == ErrorClass::NoSpace => {
+            tracing::warn!(%error, "cannot note that this is a forwarding node; the next start tries again");
+            Ok(())
+        }
+        written => written,
     }
 }

@@ -16,7 +16,8 @@ pub enum Exit {
     Failed,
     /// The command line is wrong.
     Usage,
-    /// `status`: something is missing, but everything works.
+    /// Something is missing, but everything works: the cluster is degraded, a result is partial, or a forwarding node
+    /// has stopped with a backlog.
     Degraded,
     /// `status`: something does not work.
     Unavailable,
@@ -73,6 +74,7 @@ impl Exit {
             0 => "stopped",
             1 => "could not start",
             2 => "wrong flags",
+            3 => "stopped with messages that it has not forwarded",
             70 => "a write or a sync failed",
             71 => "no space left for a write",
             72 => "stored data are damaged or impossible: see `nsquorum verify`",
@@ -119,7 +121,7 @@ Exit codes:
   0   done, or stopped by SIGTERM or SIGINT
   1   could not start, or the command failed
   2   wrong usage
-  3   something is missing, but everything works
+  3   the result is partial, or something is missing
   4   status: something does not work
   70  a write or a sync failed
   71  no space left for a write

@@ -16,14 +16,14 @@ pub(crate) fn started(status: &str) {
     ]);
 }
 
-/// With a time for consumers to drain, systemd waits that much longer before it kills the process.
-pub(crate) fn stopping(consumer_drain: Option<Duration>) {
-    let mut states = vec![NotifyState::Stopping, NotifyState::Status("stopping")];
-    if let Some(drain) = consumer_drain {
-        let micros = u32::try_from((drain + STOP_TIME).as_micros()).unwrap_or(u32::MAX);
-        states.push(NotifyState::ExtendTimeoutUsec(micros));
-    }
-    notify(&states);
+/// Has systemd wait for the drain of the consumers too, before it kills the process.
+pub(crate) fn stopping(consumer_drain: Duration) {
+    let micros = u32::try_from((consumer_drain + STOP_TIME).as_micros()).unwrap_or(u32::MAX);
+    notify(&[
+        NotifyState::Stopping,
+        NotifyState::Status("stopping"),
+        NotifyState::ExtendTimeoutUsec(micros),
+    ]);
 }
 
 fn notify(states: &[NotifyState<'_>]) {

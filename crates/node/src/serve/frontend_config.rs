@@ -57,7 +57,7 @@ pub(super) fn frontend_config(
         topology: args.session.topology(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         publish_timeout: args.publish_timeout,
-        consumer_drain: args.consumer_drain.unwrap_or_default(),
+        drain: nsquorum_frontend::Drain::new(args.consumer_drain),
         broadcast_address: broadcast_address(args),
         hostname: args.node_name.clone().unwrap_or_else(host_name),
         started_at: environment.clock.wall(),

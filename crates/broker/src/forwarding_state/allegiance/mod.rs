@@ -3,8 +3,8 @@
 //! 1. A new host follows the first cluster that takes it, a drill only if all its addresses lead there, and then stays
 //!    while any address leads to that cluster.
 //! 2. Otherwise it follows a later restore of its cluster, unless it has left that one before.
-//! 3. Without `--forward-keep` it follows any other cluster too, except a drill.
-//! 4. These two moves need a minute of silence, unless the other cluster has taken the place of the host's own.
+//! 3. It never follows an unrelated cluster, a replaced one or a drill by itself.
+//! 4. Following a restore needs a minute of silence, unless that cluster has taken the place of the host's own.
 //! 5. Any other move needs an adoption that is newer than its own cluster's last answer.
 //! 6. By itself it resends only what its cluster has lost by going back.
 //! 7. Copies that another cluster has taken are *stranded*, until an adoption asks for them or brings the host back to
@@ -40,8 +40,6 @@ pub(crate) struct Sighting {
 pub(crate) enum Choice<'a> {
     Stay,
     Follow(&'a Sighting),
-    /// By rule 3.
-    FallBackOn(&'a Sighting),
     /// With the cause, and the way out.
     Wait(String),
 }
@@ -57,7 +55,6 @@ struct Rival {
 /// The rules, with what this process has heard. What outlasts a restart is in [`Hosts`].
 #[derive(Clone, Debug)]
 pub(crate) struct Allegiance {
-    keeps: bool,
     address_count: usize,
     started_at: Monotonic,
     /// When the host's own cluster has last answered.
@@ -67,9 +64,8 @@ pub(crate) struct Allegiance {
 }
 
 impl Allegiance {
-    pub(crate) const fn new(keeps: bool, address_count: usize, now: Monotonic) -> Self {
+    pub(crate) const fn new(address_count: usize, now: Monotonic) -> Self {
         Self {
-            keeps,
             address_count,
             started_at: now,
             heard_at: None,
@@ -163,22 +159,18 @@ impl Allegiance {
             let found = sighting.cluster;
             found.lineage == own.lineage && found.generation() >= own.generation() && !has_left(hosts, found)
         };
-        candidates.retain(|sighting| is_later_restore(sighting) || !(self.keeps || sighting.cluster.id.is_drill()));
-        candidates.sort_by_key(|sighting| !is_later_restore(sighting));
+        candidates.retain(|sighting| is_later_restore(sighting));
         let Some(best) = candidates.first() else {
             return Choice::Wait(why_not(hosts, own, first.cluster));
         };
         let is_due = |sighting: &&&Sighting| {
-            // What an earlier process has heard is enough only for a restore: addresses may be given away meanwhile.
-            let is_known_place = is_at_own_address(sighting) && (self.heard_at.is_some() || is_later_restore(sighting));
-            let has_taken_place =
-                is_known_place || all_answer && sightings.iter().all(|other| other.cluster == sighting.cluster);
+            let has_taken_place = is_at_own_address(sighting)
+                || all_answer && sightings.iter().all(|other| other.cluster == sighting.cluster);
             let has_run_beside = self.rival(now) == Some(sighting.cluster.id);
             has_taken_place && !has_run_beside || silence >= SILENCE_BEFORE_MOVE
         };
         match candidates.iter().find(is_due) {
-            Some(sighting) if is_later_restore(sighting) => Choice::Follow(sighting),
-            Some(sighting) => Choice::FallBackOn(sighting),
+            Some(sighting) => Choice::Follow(sighting),
             None => Choice::Wait(format!(
                 "another cluster ({}) answers at another address. This node follows it when its own has been silent \
                  for a minute, or after `nsquorum hosts adopt {}` there",

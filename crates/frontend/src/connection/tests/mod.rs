@@ -54,7 +54,7 @@ pub(super) fn config() -> FrontendConfig {
         topology: None,
         release: String::new(),
         publish_timeout: Duration::from_secs(5),
-        consumer_drain: Duration::ZERO,
+        drain: crate::Drain::new(Duration::ZERO),
         broadcast_address: "node".to_owned(),
         hostname: "node".to_owned(),
         started_at: WALL,

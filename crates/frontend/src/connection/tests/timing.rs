@@ -208,7 +208,7 @@ fn a_stop_waits_for_the_answer_to_a_publish() {
 /// A consumer that holds two messages, at a node that has just begun to stop with a drain of 10 s.
 fn draining() -> Script {
     let mut script = Script::with(crate::config::FrontendConfig {
-        consumer_drain: 10 * SECOND,
+        drain: crate::Drain::new(10 * SECOND),
         ..config()
     });
     script.send(nsquorum_protocol::MAGIC_V2);

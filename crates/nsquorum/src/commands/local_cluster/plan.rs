@@ -16,6 +16,7 @@ use super::ports::{BASE_PORT, Port};
 /// What the nodes know and other users of the machine do not.
 const SECRET_FILE: &str = "secret";
 const SECRET_FLAG: &str = "--cluster-secret-file";
+const DRAIN_FLAG: &str = "--consumer-drain";
 
 /// Nodes of a new cluster if nothing else is said: the fewest of which one may fail.
 pub(crate) const NODES: usize = 3;
@@ -154,6 +155,10 @@ impl Plan {
                     let secret = secret.map_err(|_| anyhow::anyhow!("the directory's name is not UTF-8"))?;
                     argv.extend([SECRET_FLAG.to_owned(), secret]);
                 }
+            }
+            // All nodes stop at once, and a drain needs a majority that stays.
+            if !serve_flags.iter().any(|flag| flag.starts_with(DRAIN_FLAG)) {
+                argv.push(format!("{DRAIN_FLAG}=0s"));
             }
             argv.extend(serve_flags.iter().cloned());
             Ok(NodePlan {

@@ -56,6 +56,7 @@ impl NsqdOptions {
         // nsqlookupd is another program, and may run beside this one.
         sources.default_to("lookup-http-address", "");
         sources.default_to("lookup-tcp-address", "");
+        sources.default_to("consumer-drain", "0s");
         let of_cluster = ["cluster-seeds", "join", "cluster-secret-file", "peer-broadcast-address"];
         if !of_cluster.iter().any(|flag| sources.has(flag)) {
             sources.default_to("peer-address", "");

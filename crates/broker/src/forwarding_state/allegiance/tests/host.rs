@@ -31,7 +31,7 @@ impl Host {
         Self {
             hosts: Hosts::default(),
             topic,
-            allegiance: Allegiance::new(true, 2, Monotonic::START),
+            allegiance: Allegiance::new(2, Monotonic::START),
         }
     }
 
@@ -54,7 +54,7 @@ impl Host {
         }
         let chosen = match self.allegiance.choose(&self.hosts, sightings, now) {
             Choice::Stay => sightings.iter().find(|sighting| Some(sighting.cluster) == own)?,
-            Choice::Follow(sighting) | Choice::FallBackOn(sighting) => {
+            Choice::Follow(sighting) => {
                 self.allegiance.note_move(sighting.address, now);
                 self.allegiance.note_survey(sighting.cluster, sightings, now);
                 sighting

@@ -37,30 +37,28 @@ fn at(address: usize, cluster: ClusterIdentity) -> Sighting {
 }
 
 /// Whether a host moves that has last heard `own` at the first of its two addresses, `seconds` ago.
-fn moves(keeps: bool, own: ClusterIdentity, sightings: &[Sighting], seconds: u64) -> bool {
+fn moves(own: ClusterIdentity, sightings: &[Sighting], seconds: u64) -> bool {
     let mut hosts = Hosts::default();
     hosts.apply(&HostsChange::Follow(own));
-    let mut allegiance = Allegiance::new(keeps, 2, after(0));
+    let mut allegiance = Allegiance::new(2, after(0));
     allegiance.note_move(0, after(0));
     let choice = allegiance.choose(&hosts, sightings, after(seconds));
-    matches!(choice, Choice::Follow(_) | Choice::FallBackOn(_))
+    matches!(choice, Choice::Follow(_))
 }
 
 #[test]
 fn a_restore_at_another_address_needs_a_minute_of_silence() {
-    for keeps in [false, true] {
-        assert!(moves(keeps, founded(1), &[at(0, restored(5))], 1));
-        assert!(!moves(keeps, founded(1), &[at(1, restored(5))], 59));
-        assert!(moves(keeps, founded(1), &[at(1, restored(5))], 60));
-        assert!(!moves(keeps, founded(1), &[at(0, founded(1)), at(1, restored(5))], 60));
-    }
+    assert!(moves(founded(1), &[at(0, restored(5))], 1));
+    assert!(!moves(founded(1), &[at(1, restored(5))], 59));
+    assert!(moves(founded(1), &[at(1, restored(5))], 60));
+    assert!(!moves(founded(1), &[at(0, founded(1)), at(1, restored(5))], 60));
 }
 
 #[test]
 fn a_new_process_follows_a_restore_at_once_only_at_an_address_that_it_recalls() {
     let mut hosts = Hosts::default();
     hosts.apply(&HostsChange::Follow(founded(1)));
-    let mut allegiance = Allegiance::new(false, 2, after(0));
+    let mut allegiance = Allegiance::new(2, after(0));
     allegiance.recall_address(0);
     for (address, found, waits) in [(0, restored(5), false), (1, restored(5), true), (0, founded(2), true)] {
         let sightings = [at(address, found)];
@@ -70,25 +68,17 @@ fn a_new_process_follows_a_restore_at_once_only_at_an_address_that_it_recalls() 
 }
 
 #[test]
-fn only_a_host_without_copies_falls_back_on_a_replaced_or_unrelated_cluster_and_none_on_a_drill() {
+fn a_host_never_moves_to_a_replaced_or_unrelated_cluster_or_a_drill() {
     let id = founded(1).id.restored(9, true);
-    for keeps in [false, true] {
-        for found in [founded(1), restored(4), founded(2)] {
-            assert_eq!(moves(keeps, restored(5), &[at(0, found)], 600), !keeps);
-        }
-        assert!(!moves(
-            keeps,
-            restored(5),
-            &[at(0, ClusterIdentity { id, lineage: id })],
-            600
-        ));
+    for found in [founded(1), restored(4), founded(2), ClusterIdentity { id, lineage: id }] {
+        assert!(!moves(restored(5), &[at(0, found)], 600));
     }
 }
 
 #[test]
 fn a_rival_is_reported_only_while_both_clusters_answer() {
     let own = founded(1);
-    let mut allegiance = Allegiance::new(true, 2, after(0));
+    let mut allegiance = Allegiance::new(2, after(0));
     allegiance.note_survey(own, &[at(0, own), at(1, founded(2))], after(0));
     allegiance.note_survey(own, &[at(1, restored(5))], after(10));
     assert_eq!(allegiance.rival(after(10)), None);
@@ -102,7 +92,7 @@ fn a_rival_is_reported_only_while_both_clusters_answer() {
 fn a_new_host_follows_a_drill_only_if_all_its_addresses_lead_there() {
     let id = founded(1).id.restored(9, true);
     let drill = ClusterIdentity { id, lineage: id };
-    let allegiance = Allegiance::new(true, 2, after(0));
+    let allegiance = Allegiance::new(2, after(0));
     let choice = |sightings: &[Sighting]| match allegiance.choose(&Hosts::default(), sightings, after(600)) {
         Choice::Follow(sighting) => Some(sighting.cluster),
         _ => None,
