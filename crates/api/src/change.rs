@@ -247,6 +247,9 @@ pub struct Effect {
     /// Topics that are left with fewer replicas, because too few nodes stay.
     #[serde(skip_serializing_if = "is_default")]
     pub thinned_topics: u64,
+    /// Topics that have several replicas, and are left with one.
+    #[serde(skip_serializing_if = "is_default")]
+    pub single_replica_topics: u64,
     /// The feature level to which the cluster rises when the node is removed, because it is the last that holds it.
     #[serde(skip_serializing_if = "is_default")]
     pub raises_level_to: Option<u16>,

@@ -155,7 +155,13 @@ impl Request {
                 settings: given.rest()?,
             }),
             Route::Redrive => Operation::Change(TopicChange::Redrive(given.channel()?, given.selection()?)),
-            Route::Discard => Operation::Change(TopicChange::Discard(given.channel()?, given.selection()?)),
+            Route::Discard => {
+                let (channel, selection) = (given.channel()?, given.selection()?);
+                if given.flag("all")? != (selection == Selection::All) {
+                    return Err(invalid("a discard needs exactly one of id, count and all=true"));
+                }
+                Operation::Change(TopicChange::Discard(channel, selection))
+            }
             Route::Seek => Operation::Change(TopicChange::Seek {
                 channel: given.channel()?,
                 to: given.required("to")?,

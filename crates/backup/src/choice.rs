@@ -28,8 +28,6 @@ pub struct Choice {
     pub notes: Vec<String>,
     /// If the place has backups of unrelated clusters: a line for the newest backup of each cluster.
     pub unrelated: Vec<String>,
-    /// The topic of the chosen cluster's audit trail, if the backup names it.
-    pub audit_topic: Option<String>,
 }
 
 /// A restore point, with the name of its backup.
@@ -155,10 +153,8 @@ impl Choice {
             }
         }
         catalog.readable.retain(|other| other.manifest.order() <= until);
-        let whole = catalog.readable.iter().find(|whole| whole.name == backup.name);
         let mut choice = Self {
             unrelated: newest_of_unrelated(&catalog, &target),
-            audit_topic: whole.and_then(|whole| whole.manifest.audit_topic.clone()),
             passed_over: newer_backups(&catalog, &backup),
             notes: Vec::new(),
             target,

@@ -62,7 +62,7 @@ impl Unfinished {
 }
 
 impl BackupJob {
-    /// Makes one backup, and deletes what `keep` does not spare. Returns whether the backup has all topics.
+    /// Makes one backup, and deletes what `keep` does not spare. Returns whether it is a cut of all topics.
     ///
     /// # Errors
     /// [`Damaged`], or whatever has kept it from being made.
@@ -74,7 +74,7 @@ impl BackupJob {
             return Err(self.damaged(&new));
         }
         self.delete(&self.outdated(&new, Duration::ZERO).await?).await?;
-        Ok(new.manifest.is_complete())
+        Ok(new.manifest.is_complete() && new.manifest.cut)
     }
 
     /// A follower's backup, with the nodes and the files of its last `point` if it has one. After a damaged backup it
@@ -182,7 +182,6 @@ impl BackupJob {
                 manifest,
             };
             backup.manifest.lineage = Some(asked.report.lineage.clone());
-            backup.manifest.audit_topic.clone_from(&asked.report.audit_topic);
             self.warn_of_other_lineage(&backup).await;
             self.note_gaps(&mut backup, asked).await?;
             self.write_manifest(&backup).await?;

@@ -168,9 +168,6 @@ pub struct Manifest {
     /// The cluster's first id. Restore points and earlier releases do not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lineage: Option<String>,
-    /// The topic of the cluster's audit trail. Restore points and earlier releases do not say.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) audit_topic: Option<String>,
     pub(crate) nodes: Vec<NodeEntry>,
     /// Topics of which it may lack messages.
     #[serde(default)]
@@ -188,7 +185,6 @@ impl Manifest {
             cut: false,
             damaged: false,
             lineage: None,
-            audit_topic: None,
             incomplete_topics: Vec::new(),
         }
     }

@@ -154,9 +154,15 @@ name!(
     ChannelName
 );
 
-/// What the ephemeral channels of `nsquorum tail` begin with. Such a channel only looks, so it is never created where
-/// it would take the backlog of a topic without channels.
+/// What the ephemeral channels of `nsquorum tail` begin with.
 pub const LOOKING_CHANNEL_PREFIX: &str = "nsquorum-tail";
+
+impl ChannelName {
+    /// Such a channel must never be its topic's only one: it would take the messages that wait for the first channel.
+    pub fn only_looks(&self) -> bool {
+        self.is_ephemeral() && self.as_str().starts_with(LOOKING_CHANNEL_PREFIX)
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -119,11 +119,6 @@ impl TopicCopy {
         Ok(copy)
     }
 
-    /// Whether nothing was ever published to the topic.
-    pub fn never_had_message(&self) -> bool {
-        self.next_seq == self.seq_base.next()
-    }
-
     /// Whether the topic has a channel that is not ephemeral.
     pub fn has_lasting_channels(&self) -> bool {
         self.unfinished.keys().any(|name| !is_ephemeral(name))

@@ -51,6 +51,7 @@ fn losses(action: &Action, effect: &Effect) -> String {
     };
     [
         sentence(effect.dropped, "unfinished message", "drops", " before that place"),
+        sentence(effect.single_replica_topics, "topic", "leaves", " on one disk"),
         sentence(effect.given_up, "given-up message", "also deletes", ""),
         sentence(
             effect.withdrawn,

@@ -18,3 +18,5 @@ pub(super) const LEVEL_14: FeatureLevel = FeatureLevel::new(14);
 pub(super) const LEVEL_15: FeatureLevel = FeatureLevel::new(15);
 /// The metadata keep the names of the topics that a restore has lost.
 pub(super) const LEVEL_16: FeatureLevel = FeatureLevel::new(16);
+/// A topic has as many replicas as its factor and the nodes allow, also an even number.
+pub(super) const LEVEL_17: FeatureLevel = FeatureLevel::new(17);

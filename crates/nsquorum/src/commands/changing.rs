@@ -83,6 +83,9 @@ impl Changing {
 
     /// Carries a change of the cluster out, and warns of what it costs. Returns false after a dry run.
     pub(super) async fn change_cluster(&self, action: Action) -> anyhow::Result<bool> {
+        let action = self
+            .agree(action, |outcome| outcome.details.single_replica_topics > 0)
+            .await?;
         let Some(outcome) = self.change(action).await? else {
             return Ok(false);
         };
@@ -114,16 +117,24 @@ impl Changing {
         self.change(action).await?.map_or(Ok(()), say)
     }
 
-    /// The same for what cannot be undone: it touches only what a preview has shown, and needs a person's word.
+    /// The same for what cannot be undone, whatever its preview shows.
     pub(super) async fn destroy(&self, action: Action) -> anyhow::Result<()> {
+        self.act(self.agree(action, |_| true).await?).await
+    }
+
+    /// Previews the action. If that shows a loss, it needs a person's word, and is bound to what the preview has shown.
+    pub(super) async fn agree(&self, action: Action, is_loss: impl Fn(&Outcome) -> bool) -> anyhow::Result<Action> {
         if self.dry_run {
-            return self.act(action).await;
+            return Ok(action);
         }
         let outcome = match self.send(&self.common.nodes()?, action.clone(), true).await {
-            // The audit trail must show that the change itself was asked for, and not only its preview.
-            Err(error) if self.yes && is_unauthorized(&error) => return self.act(action).await,
+            // The change is refused likewise. The audit trail must show that it was asked for, and not only previewed.
+            Err(error) if is_unauthorized(&error) => return Ok(action),
             previewed => previewed?,
         };
+        if !is_loss(&outcome) {
+            return Ok(action);
+        }
         let name = outcome
             .confirm
             .as_ref()
@@ -132,7 +143,7 @@ impl Changing {
         self.confirm(&preview(&outcome), name.map_or("yes", String::as_str))
             .await?;
         let as_of = outcome.as_of;
-        self.act(Action { as_of, ..action }).await
+        Ok(Action { as_of, ..action })
     }
 
     /// Fails unless `--yes` is given, or a person reads the preview and types the name.

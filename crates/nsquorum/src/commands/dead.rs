@@ -222,10 +222,14 @@ async fn carry_out(change: Change, given_up: bool) -> anyhow::Result<()> {
         !(given_up && release_key),
         "discard given-up messages first, and then use `nsquorum key release`"
     );
-    let action = Action {
+    let mut action = Action {
         count: chosen.count,
         ..on_ids(on_all, &ids)
     };
+    if kind == ActionKind::Discard && ids.is_empty() {
+        // An empty preview is bound too: a message may die right after it.
+        action = named.changing.agree(action, |_| true).await?;
+    }
     let released = if release_key { &ids[..] } else { &[] };
     check_release(&named.changing, &named.topic, released, Some(&named.channel)).await?;
     named.changing.count(action, words).await?;

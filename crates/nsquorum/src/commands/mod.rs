@@ -36,6 +36,7 @@ mod nsqlookupd;
 mod order_advice;
 mod outcomes;
 mod output;
+mod partial;
 mod peek;
 mod publish;
 mod reaching;
@@ -226,7 +227,13 @@ fn run_nsquorum() -> Exit {
         Command::Dead(args) => client(dead::run(args)),
         Command::Key(command) => client(keys::run(command)),
         Command::Pub(args) => client(publish::run(args)),
-        Command::Tail(args) => client(tail::run(args)),
+        Command::Tail(args) => match args.mistake() {
+            Some(mistake) => {
+                complain(&mistake);
+                Exit::Usage
+            }
+            None => client(tail::run(args)),
+        },
         Command::Import(args) => client(import::run(args)),
         Command::Bench(args) => client(Box::pin(bench::run(*args))),
         Command::Verify(args) => inspect::verify(&args).unwrap_or_else(|error| failed(&error)),
@@ -235,7 +242,7 @@ fn run_nsquorum() -> Exit {
         Command::Backup(args) => client(backup::run(args)),
         Command::Backups(args) => client(backup::list(args)),
         Command::Export(args) => client(export::run(args)),
-        Command::Restore(args) => backup::restore(&args).map_or_else(|error| failed(&error), Exit::from),
+        Command::Restore(args) => backup::restore(&args).unwrap_or_else(|error| failed(&error)),
         Command::Top(common) => client(top::run(common)),
         Command::Doctor(args) => client(doctor::run(args)),
         Command::Audit(args) => client(audit::run(args)),

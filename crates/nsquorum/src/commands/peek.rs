@@ -7,10 +7,12 @@ use nsquorum_api::{Id, Message, Peek, Position, StateFilter};
 use nsquorum_display::{lossy_text, visible};
 use nsquorum_keys::join_parts;
 use nsquorum_node::process::complaint::complain;
+use nsquorum_node::process::exit::Exit;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::listing::{Listing, Match, NO_LIMIT, Wanted};
 use super::output::{Common, json_line};
+use super::partial::Partial;
 use super::{groups, outcomes};
 
 /// Characters of a body in a line for people.
@@ -61,6 +63,8 @@ pub(crate) struct PeekArgs {
     #[arg(long)]
     unaudited: bool,
     #[command(flatten)]
+    partial: Partial,
+    #[command(flatten)]
     common: Common,
 }
 
@@ -73,7 +77,7 @@ pub(super) enum Form {
 }
 
 /// Carries the command out.
-pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<Exit> {
     let is_swapped = match (args.from, args.until) {
         (Some(Position::Time(from)), Some(Position::Time(until))) => until < from,
         (Some(Position::Id(from)), Some(Position::Id(until))) => until < from,
@@ -100,7 +104,7 @@ pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<()> {
         unaudited: args.unaudited,
     };
     if args.groups {
-        return groups::print(&args.common, wanted).await;
+        return groups::print(&args.common, wanted).await.map(Exit::from);
     }
     if args.outcomes {
         let form = match (args.csv, args.common.json) {
@@ -108,14 +112,15 @@ pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<()> {
             (false, true) => outcomes::Form::Json,
             (false, false) => outcomes::Form::Line,
         };
-        return outcomes::run(&args.common, wanted, form).await;
+        let is_complete = outcomes::run(&args.common, wanted, form).await?;
+        return Ok(args.partial.exit(is_complete));
     }
     let form = match (args.raw, args.common.json) {
         (true, _) => Form::Raw,
         (false, true) => Form::Json,
         (false, false) => Form::Line,
     };
-    print(&args.common, wanted, form).await
+    print(&args.common, wanted, form).await.map(Exit::from)
 }
 
 /// The whole body, or an error that says why not.

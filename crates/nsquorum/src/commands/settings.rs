@@ -59,6 +59,9 @@ pub(super) async fn set(
         let is_new = action.settings.insert(name.clone(), value).is_none();
         anyhow::ensure!(is_new, "{}: given twice (INVALID_SETTING)", name.escape_debug());
     }
+    if action.channel.is_none() {
+        action = changing.agree(action, |outcome| outcome.details.kept > 0).await?;
+    }
     let Some(outcome) = changing.change(action.clone()).await? else {
         return Ok(());
     };

@@ -35,19 +35,21 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct TailArgs {
     /// The topic; created if absent.
     topic: TopicName,
-    /// The channel to consume; created if absent. It keeps messages while nobody reads. Without one, tail makes an
-    /// ephemeral channel, which gets the messages published from now on. If that would take messages away from the
-    /// topic's first channel, tail only peeks.
+    /// The channel for --consume or --requeue; created if absent. Without one, tail takes nothing away: it shows the
+    /// messages published from now on, or peeks while the topic has no channel.
     #[arg(value_name = "CHANNEL", group = "any_channel")]
     second_argument: Option<ChannelName>,
-    /// The channel to consume, named with a flag instead of the second argument.
+    /// The channel, named with a flag instead of the second argument.
     #[arg(long, group = "any_channel")]
     channel: Option<ChannelName>,
     /// End after so many messages.
     #[arg(long, short = 'n', value_name = "COUNT")]
     count: Option<u64>,
-    /// Requeue each message instead of finishing it, as a failing consumer does. That uses up one of its attempts.
-    #[arg(long, requires_all = ["any_channel", "count"])]
+    /// Finish each message, as a consumer does. The channel's other consumers never get it.
+    #[arg(long, requires = "any_channel")]
+    consume: bool,
+    /// Requeue each message, as a failing consumer does. That uses up one of its attempts.
+    #[arg(long, requires_all = ["any_channel", "count"], conflicts_with = "consume")]
     requeue: bool,
     /// Print each message as a JSON object on a line, as `peek --json` does. Its body is in base64.
     #[arg(long)]
@@ -56,8 +58,22 @@ pub(crate) struct TailArgs {
     nodes: NodeArgs,
 }
 
-/// Prints each message as one line (its bytes and a newline) and finishes it. Goes on at another node when one dies;
-/// ends after the count or by SIGINT.
+impl TailArgs {
+    /// What is wrong with flags that name a channel, and do not say what becomes of its messages.
+    pub(crate) fn mistake(&self) -> Option<String> {
+        let channel = self.channel.as_ref().or(self.second_argument.as_ref())?;
+        let topic = &self.topic;
+        (!self.consume && !self.requeue).then(|| {
+            format!(
+                "tail would take messages away from the consumers of {channel}. Add --consume for that, or look at \
+                 them with `nsquorum peek {topic} {channel}`"
+            )
+        })
+    }
+}
+
+/// Prints each message as one line: its bytes and a newline. Goes on at another node when one dies; ends after the
+/// count or by SIGINT.
 pub(crate) async fn run(mut args: TailArgs) -> anyhow::Result<()> {
     args.channel = args.channel.or(args.second_argument.take());
     let http = args.nodes.http()?;

@@ -219,7 +219,7 @@ pub enum Refusal {
     EndedView(ChannelName),
     /// A channel that only looks would be the topic's first.
     #[error(
-        "it has no channel, and this would consume its messages; name a channel with --channel to do that, or give \
+        "it has no channel, and this would consume its messages; use --channel and --consume to do that, or give \
          --http-address to peek"
     )]
     WouldConsumeBacklog,

@@ -45,7 +45,10 @@ async fn commands_follow_a_node_to_tls_and_have_the_role_of_their_token() {
     assert_eq!([&record["identity"], &record["reason"]], ["ops", "a&b=c"]);
 
     shell.must(&format!("pub orders hello {ops}"));
-    assert_eq!(shell.must(&format!("tail orders --channel c -n 1 {ops}")), "hello\n");
+    assert_eq!(
+        shell.must(&format!("tail orders --channel c -n 1 --consume {ops}")),
+        "hello\n"
+    );
     let backup = &shell.lines(&format!("backup --to backups {ops}"))[0];
     shell.must(&format!("verify {}", backup["path"].as_str().unwrap()));
     assert!(shell.lines(&format!("top {ops}"))[0]["overview"]["last_backup"].is_string());
@@ -194,13 +197,21 @@ async fn tail_uses_up_no_attempt_of_a_message_that_it_does_not_print() {
     shell.run_with("pub orders --lines", &"m\n".repeat(600));
     for (count, left) in [(1, 599), (3, 596), (300, 296)] {
         assert_eq!(
-            shell.must(&format!("tail orders --channel ledger -n {count}")),
+            shell.must(&format!("tail orders --channel ledger -n {count} --consume")),
             "m\n".repeat(count)
         );
         assert_eq!(shell.lines("channel empty orders ledger --dry-run")[0]["count"], left);
     }
     let mut tail = Command::new(nsquorum_program().unwrap());
-    tail.args(["tail", "orders", "--channel", "ledger", "--server", &shell.server]);
+    tail.args([
+        "tail",
+        "orders",
+        "--channel",
+        "ledger",
+        "--consume",
+        "--server",
+        &shell.server,
+    ]);
     assert!(
         !tail
             .stdout(std::fs::File::create("/dev/full").unwrap())
@@ -305,7 +316,10 @@ async fn pub_and_tail_say_when_they_create_a_topic() {
     let mut shell = Shell::new();
     let _node = shell.start("").await;
     shell.must("status --wait");
-    for (words, topic) in [("pub orders hello", "orders"), ("tail bills --channel c -n 0", "bills")] {
+    for (words, topic) in [
+        ("pub orders hello", "orders"),
+        ("tail bills --channel c -n 0 --consume", "bills"),
+    ] {
         let (first, second) = (shell.run(words), shell.run(words));
         assert!(first.err.contains(&format!("no topic {topic} yet")), "{}", first.err);
         assert_eq!((first.code, &*first.out, second.code, &*second.err), (0, "", 0, ""));

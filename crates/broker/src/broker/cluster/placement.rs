@@ -59,6 +59,12 @@ impl ClusterHandle {
                     .topics()
                     .filter(|(_, record)| metadata.replicas.wanted_nodes(record).len() > staying);
                 effect.thinned_topics = thinned.count() as u64;
+                if metadata.nodes.has_single_replica_on(staying) {
+                    let replicated = metadata
+                        .topics()
+                        .filter(|(_, record)| metadata.replicas.wanted_nodes(record).len() > 1);
+                    effect.single_replica_topics = replicated.count() as u64;
+                }
             }
             if change == NodeChange::Remove(node) {
                 effect.raises_level_to = metadata.nodes.level_without(node).map(FeatureLevel::get);
@@ -92,9 +98,11 @@ impl ClusterHandle {
         self.note(options, |metadata| {
             let record = metadata.topic(topic).ok_or_else(no_topic)?;
             let replicas = |count: usize| [("replicas".to_owned(), Some(count.to_string()))].into();
+            let present = metadata.replicas.wanted_nodes(&record).len();
             let effect = Effect {
                 values: replicas(count.into()),
-                previous: replicas(metadata.replicas.wanted_nodes(&record).len()),
+                previous: replicas(present),
+                single_replica_topics: u64::from(count == 1 && present > 1),
                 ..Effect::default()
             };
             Ok((Note::Topic(topic, record.group, PlacementChange::Count(count)), effect))

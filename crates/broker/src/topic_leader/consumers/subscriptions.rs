@@ -56,7 +56,9 @@ impl Consumers {
             let why = "there is no such channel, and the account may not create it";
             return refuse(consumer, SubscribeError::Unavailable(why.to_owned()), shared);
         }
+        let would_be_alone = name.only_looks() && topic.state.channels().all(|other| other.name().only_looks());
         let refusal = match topic.state.config.check_opening(&topic.state.queue, name) {
+            Ok(()) if would_be_alone => Some(Refusal::WouldConsumeBacklog.to_string()),
             // No consumer waits for the audit topic's records, and they are kept.
             Err(Refusal::ProtectedWithoutChannel) if shared.context.is_audit => None,
             checked => checked.err().map(|why| why.to_string()),

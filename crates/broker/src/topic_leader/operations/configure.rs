@@ -1,10 +1,10 @@
 //! What a change of settings checks at the leader, and which event it needs. The state checks the settings themselves.
 
-use nsquorum_api::{Error, TopicChange};
+use nsquorum_api::{Error, ErrorCode, TopicChange};
 use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
 
 use super::step::Leader;
-use crate::administration::refusals::{check_unprotected, unavailable};
+use crate::administration::refusals::unavailable;
 use crate::topic_leader::delivery::limit_refusal;
 
 /// `None` if the topic is protected and all is as asked: a script may set the same again.
@@ -26,19 +26,12 @@ pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>
     }
     let is_unprotecting =
         set_up.channels.is_empty() && matches!(set_up.changes[..], [Setting::Protect(None | Some(false))]);
-    if !is_unprotecting && let Err(protected) = check_unprotected(state) {
-        let present = state.settings().all();
-        let is_topic_so = set_up.changes.iter().all(|change| present.contains(change));
+    if state.settings().is_protected() && !is_unprotecting {
         // Unlike `apply`, `channel set` may add no channel: one with a mistyped name could not be deleted.
         let may_add_channels = change.channel().is_none();
-        let is_allowed = |channel: &ChannelSetUp| match state.channel_by_name(&channel.name) {
-            Some(_) => is_as_asked(channel, state),
-            None => may_add_channels,
-        };
-        if !is_topic_so || !set_up.channels.iter().all(is_allowed) {
-            return Err(protected);
+        if !changes_what_is_protected(&set_up, may_add_channels, state)? {
+            return Ok(only_new_channels(set_up, state));
         }
-        return Ok(only_new_channels(set_up, state));
     }
     if !leader.context.is_audit {
         let checked = state.config.check_protecting(&state.queue, &set_up);
@@ -47,11 +40,50 @@ pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>
     Ok(Some(event_for(change, set_up, leader)))
 }
 
-fn is_as_asked(channel: &ChannelSetUp, state: &TopicState) -> bool {
-    state.channel_by_name(&channel.name).is_some_and(|found| {
-        let present = found.rules().shown();
-        channel.changes.iter().all(|change| present.contains(change))
-    })
+/// Whether a set-up changes a setting of a protected topic or of one of its channels.
+///
+/// # Errors
+/// If protection does not allow that.
+fn changes_what_is_protected(set_up: &SetUp, may_add_channels: bool, state: &TopicState) -> Result<bool, Error> {
+    let mut has_change = has_allowed_change(&set_up.changes, &state.settings().all(), "")?;
+    for channel in &set_up.channels {
+        let name = &channel.name;
+        match state.channel_by_name(name) {
+            Some(found) => {
+                has_change |= has_allowed_change(&channel.changes, &found.rules().shown(), &format!(" of {name}"))?;
+            }
+            None if may_add_channels => {}
+            None => return Err(protected(&format!("adding {name}"))),
+        }
+    }
+    Ok(has_change)
+}
+
+fn has_allowed_change(wanted: &[Setting], present: &[Setting], of_whom: &str) -> Result<bool, Error> {
+    let changes = Vec::from_iter(wanted.iter().filter(|setting| !present.contains(setting)));
+    for change in &changes {
+        if !present.iter().any(|present| is_daily_work(present, change)) {
+            return Err(protected(&format!("this change of {}{of_whom}", change.name())));
+        }
+    }
+    Ok(!changes.is_empty())
+}
+
+/// The changes that protection allows. None of them can cost a message.
+fn is_daily_work(present: &Setting, wanted: &Setting) -> bool {
+    match (present, wanted) {
+        (_, Setting::Rate(_) | Setting::MaxInFlight(_) | Setting::Fair(_) | Setting::Retry(_)) => true,
+        (Setting::MaxAttempts(Some(Some(present))), Setting::MaxAttempts(Some(Some(wanted)))) => wanted > present,
+        (Setting::MaxBytes(Some(present)), Setting::MaxBytes(Some(wanted))) => wanted > present,
+        (Setting::Keep(Some(present)), Setting::Keep(Some(wanted))) => wanted > present,
+        _ => false,
+    }
+}
+
+fn protected(against: &str) -> Error {
+    ErrorCode::Protected.because(format!(
+        "the topic is protected against {against}: set protect=off first, by itself"
+    ))
 }
 
 /// What is left of a set-up that changes nothing that exists.

@@ -6,7 +6,7 @@ mod zones;
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU8;
 
-use crate::metadata::levels::{LEVEL_1, LEVEL_4, LEVEL_14};
+use crate::metadata::levels::{LEVEL_1, LEVEL_4, LEVEL_14, LEVEL_17};
 use nsquorum_ids::{FeatureLevel, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -229,12 +229,11 @@ impl Nodes {
         self.replication_factors.get(&node.get()).copied()
     }
 
-    /// How many replicas a topic can have on so many nodes if it should have `factor`. With fewer nodes than that an
-    /// odd number, because two need as many live ones as three; but where two nodes found the cluster, topics are on
-    /// both.
+    /// How many replicas a topic can have on so many nodes if it should have `factor`. Below level 17 that is an odd
+    /// number if the nodes are too few, unless two of them have founded the cluster.
     pub(super) fn replicas_possible(&self, nodes: usize, factor: usize) -> usize {
-        if nodes >= factor {
-            return factor;
+        if nodes >= factor || self.feature_level() >= LEVEL_17 {
+            return nodes.min(factor).max(1);
         }
         let odd = nodes.saturating_sub(1) / 2 * 2 + 1;
         odd.max(self.members.len().min(nodes))
@@ -243,6 +242,11 @@ impl Nodes {
     /// How many replicas a topic has, unless somebody has said otherwise.
     pub(crate) fn usual_replicas(&self) -> usize {
         self.replicas_possible(self.nodes_for_replicas(), self.replication_factor())
+    }
+
+    /// Whether a topic has a single replica if only so many nodes take replicas.
+    pub fn has_single_replica_on(&self, nodes: usize) -> bool {
+        self.replicas_possible(nodes, usize::MAX) == 1
     }
 
     /// How many replicas a restored topic needs, if its operator had set this number or none.

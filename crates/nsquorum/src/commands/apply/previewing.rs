@@ -40,24 +40,6 @@ impl<'a> Previewer<'a> {
             return Ok(Vec::new());
         };
         let topic = &wanted.name;
-        if let Some(present) = present
-            && is_protected(present)
-        {
-            let channels = set_up
-                .channels
-                .iter()
-                .filter(|channel| present.channels.contains_key(channel.name.as_str()));
-            let own = (!set_up.changes.is_empty()).then_some(None);
-            let changed = own.into_iter().chain(channels.map(|channel| Some(&channel.name)));
-            let lines: Vec<usize> = changed
-                .filter_map(|channel| Some(wanted.section(channel)?.line))
-                .collect();
-            if !lines.is_empty() {
-                let why = format!("the topic is protected; first run `nsquorum topic set {topic} protect=off`");
-                mistakes.extend(lines.into_iter().map(|line| (line, why.clone())));
-                return Ok(Vec::new());
-            }
-        }
         let action = in_one_step(topic, set_up);
         match self.dry_run(&action).await? {
             // No node reads an action of any length.
@@ -112,13 +94,6 @@ impl<'a> Previewer<'a> {
 
 /// What the nodes say of an action.
 type DryRun = Result<Outcome, Refusal>;
-
-fn is_protected(topic: &TopicSettings) -> bool {
-    topic
-        .settings
-        .get("protect")
-        .is_some_and(|value| value.as_deref() == Some("on"))
-}
 
 /// Binds the action to its preview, or notes a mistake in this line.
 fn judge(mut action: Action, answer: DryRun, line: usize, mistakes: &mut Mistakes) -> Option<Previewed> {

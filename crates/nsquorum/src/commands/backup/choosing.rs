@@ -19,9 +19,9 @@ pub(super) struct PointArgs {
     /// Take nothing that happened after this time, such as 2027-01-12T09:41:00Z or 15m (ago).
     #[arg(long, value_name = "TIME", value_parser = moment)]
     until: Option<Timestamp>,
-    /// Refuse to choose if --from has backups of unrelated clusters.
-    #[arg(long)]
-    one_cluster: bool,
+    /// Refuse to choose if --from has backups of unrelated clusters, as restore always does.
+    #[arg(long = "one-cluster")]
+    _one_cluster: bool,
     /// Forwarding nodes do not resend what came after the backup. For a rollback on purpose.
     #[arg(long)]
     pub(super) no_resend: bool,
@@ -31,13 +31,18 @@ impl PointArgs {
     /// Finds the backup or restore point, and prints its path and time.
     pub(super) async fn choose(&self, output: &NewClusterOutput) -> anyhow::Result<Choice> {
         let choice = Choice::find(&self.from, self.until, now()).await?;
-        if self.one_cluster {
-            refuse_unrelated(&choice, "--one-cluster is set")?;
+        if !choice.unrelated.is_empty() {
+            let newest = choice.unrelated.join("; ");
+            bail!("this place has backups of unrelated clusters. Name one of these with --from: {newest}");
         }
         choice.notes.iter().for_each(|note| complain(note));
         let manifest = &choice.backup.manifest;
         let cluster = manifest.cluster().context("the backup has no node")?;
         let path = choice.target.path_of(&choice.backup.name);
+        let is_named = choice.backup.name.is_empty();
+        if !manifest.is_complete() && !is_named {
+            bail!("this place has no complete backup. To restore what the newest has, name it with --from: {path}");
+        }
         output.say(&format!("{path} of cluster {cluster}, as of {}", manifest.as_of()));
         Ok(choice)
     }
@@ -47,15 +52,6 @@ impl PointArgs {
 pub(super) fn refuse_changed(changed: &[String]) -> anyhow::Result<()> {
     if let Some(file) = changed.first() {
         bail!("{file} is damaged or missing; name another backup with --from, or a time with --until");
-    }
-    Ok(())
-}
-
-/// Fails if the backup was chosen among those of unrelated clusters.
-pub(super) fn refuse_unrelated(choice: &Choice, why: &str) -> anyhow::Result<()> {
-    if !choice.unrelated.is_empty() {
-        let newest = choice.unrelated.join("; ");
-        bail!("this place has backups of unrelated clusters, and {why}. Name one of these with --from: {newest}");
     }
     Ok(())
 }

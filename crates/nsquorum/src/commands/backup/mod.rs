@@ -22,6 +22,7 @@ use nsquorum_node::process::complaint::complain;
 use nsquorum_node::process::exit::Exit;
 use nsquorum_node::serve::Signals;
 
+use crate::commands::partial::Partial;
 use crate::commands::reaching::AskedArgs;
 pub(crate) use listing::{ListArgs, list};
 pub(crate) use restoring::{RestoreArgs, restore};
@@ -58,6 +59,8 @@ pub(crate) struct BackupArgs {
     full_every: Duration,
     #[command(flatten)]
     keys: KeyFile,
+    #[command(flatten)]
+    partial: Partial,
     /// Print one JSON object for each backup and restore point.
     #[arg(long)]
     json: bool,
@@ -92,7 +95,7 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
             .map(Exit::from)
     } else {
         let made = Box::pin(job.run()).await;
-        made.map(|is_complete| if is_complete { Exit::Ok } else { Exit::Degraded })
+        made.map(|is_whole| args.partial.exit(is_whole))
     };
     ended.or_else(|error| {
         complain(&error.downcast::<Damaged>()?.to_string());

@@ -68,12 +68,13 @@ pub(super) struct TopicArgs {
 }
 
 /// Returns when the topic has its replicas and takes publishes.
+/// Returns whether nothing is known to be missing.
 pub(super) fn restore(
     args: &TopicArgs,
     point: &PointArgs,
     keys: EncryptionKeys,
     output: &NewClusterOutput,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
     let topic = args.topic.as_ref().context("name --topic or --data-path")?;
     if topic.is_ephemeral() {
         bail!("an ephemeral topic cannot be restored");
@@ -123,7 +124,7 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    async fn run(&self, choice: &Choice, keys: EncryptionKeys, scratch: &Scratch) -> anyhow::Result<()> {
+    async fn run(&self, choice: &Choice, keys: EncryptionKeys, scratch: &Scratch) -> anyhow::Result<bool> {
         let Self { args, topic, name, .. } = *self;
         let manifest = &choice.backup.manifest;
         let nodes = args.asked.nodes()?;
@@ -149,14 +150,11 @@ impl Restore<'_> {
 
         let mut copy = read_topic(choice, topic, keys, scratch).await?;
         check_level(&copy, &nodes).await.with_context(refused)?;
-        if copy.never_had_message() && !choice.unrelated.is_empty() {
-            warnings.push(format!(
-                "{topic} never had a message in this backup, and the place has backups of unrelated clusters: {}",
-                choice.unrelated.join("; ")
-            ));
-        }
         let paused = args.paused.then(|| copy.pause());
-        warnings.extend(warnings_of(choice, topic, &copy));
+        let lacks = warnings_of(choice, topic, &copy);
+        let is_whole = lacks.is_empty();
+        warnings.extend(lacks);
+        warnings.extend(manifest.advice().map(str::to_owned));
         warnings.iter().for_each(|warning| complain(warning));
         self.output.say(&contents(topic, &copy.unfinished));
         let as_of = manifest.as_of();
@@ -215,7 +213,7 @@ impl Restore<'_> {
         if self.output.json {
             print(&json_line(&json)?)?;
         }
-        Ok(())
+        Ok(is_whole)
     }
 
     async fn upload(&self, node: &UploadNode, nodes: &Nodes, upload: u64, copy: TopicCopy) -> anyhow::Result<()> {
@@ -303,7 +301,6 @@ fn warnings_of(choice: &Choice, topic: &TopicName, copy: &TopicCopy) -> Vec<Stri
     if manifest.incomplete_topics.iter().any(|name| name == topic.as_str()) {
         warnings.extend(manifest.warning());
     }
-    warnings.extend(manifest.advice().map(str::to_owned));
     warnings.extend(choice.passed_over.clone());
     warnings
 }

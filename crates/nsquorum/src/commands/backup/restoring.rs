@@ -13,15 +13,17 @@ use nsquorum_environment::Environment;
 use nsquorum_node::directory::download::DOWNLOAD_FOLDER;
 use nsquorum_node::directory::privacy::{KeyFile, is_root};
 use nsquorum_node::process::complaint::complain;
+use nsquorum_node::process::exit::Exit;
 use nsquorum_node::shared_settings::describe_pins;
-use nsquorum_recovery::{Occasion, RESTORE, RecoveryError, Remains, Survey, TopicRemains, begin_anew};
+use nsquorum_recovery::{Occasion, RESTORE, RecoveryError, Survey, TopicRemains, begin_anew};
 use nsquorum_storage::{
     DirectoryLock, EncryptionKeys, IDENTITY_FILE, Identity, create_folder, mark_unfinished, refuse_wrong_key,
 };
 
-use super::choosing::{PointArgs, refuse_changed, refuse_unrelated};
+use super::choosing::{PointArgs, refuse_changed};
 use super::one_topic::{self, TopicArgs};
 use crate::commands::new_directory::make_room;
+use crate::commands::partial::Partial;
 use crate::commands::recover::NewClusterOutput;
 
 /// Flags of `restore`.
@@ -42,6 +44,8 @@ pub(crate) struct RestoreArgs {
     #[arg(long, conflicts_with = "topic")]
     drill: bool,
     #[command(flatten)]
+    partial: Partial,
+    #[command(flatten)]
     keys: KeyFile,
     #[command(flatten)]
     output: NewClusterOutput,
@@ -52,15 +56,17 @@ pub(crate) struct RestoreArgs {
 const COPY_BYTES: usize = 1 << 20;
 
 /// Returns when a node can be started in the directory, or when the one topic takes publishes.
-pub(crate) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
+pub(crate) fn restore(args: &RestoreArgs) -> anyhow::Result<Exit> {
     let keys = args.keys.read()?;
-    if let Some(data_path) = &args.data_path {
-        return restore_cluster(args, data_path, keys);
-    }
-    one_topic::restore(&args.one_topic, &args.point, keys, &args.output)
+    let is_whole = match &args.data_path {
+        Some(data_path) => restore_cluster(args, data_path, keys)?,
+        None => one_topic::restore(&args.one_topic, &args.point, keys, &args.output)?,
+    };
+    Ok(args.partial.exit(is_whole))
 }
 
-fn restore_cluster(args: &RestoreArgs, data_path: &Path, keys: EncryptionKeys) -> anyhow::Result<()> {
+/// Returns whether nothing is known to be missing.
+fn restore_cluster(args: &RestoreArgs, data_path: &Path, keys: EncryptionKeys) -> anyhow::Result<bool> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let choice = runtime.block_on(args.point.choose(&args.output))?;
     let Choice { target, backup, .. } = &choice;
@@ -82,7 +88,7 @@ fn restore_cluster(args: &RestoreArgs, data_path: &Path, keys: EncryptionKeys) -
         .block_on(assemble(target, backup, &folder))
         .and_then(|changed| restore(&folder, changed));
     let removed = fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()));
-    restored.and(removed)
+    restored.and_then(|is_whole| removed.map(|()| is_whole))
 }
 
 fn restored_from(
@@ -91,7 +97,7 @@ fn restored_from(
     args: &RestoreArgs,
     data_path: &Path,
     keys: EncryptionKeys,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
     let manifest = &choice.backup.manifest;
     let nodes = manifest.node_ids();
     let first = *nodes.first().context("the backup has no node")?;
@@ -117,13 +123,6 @@ fn restored_from(
     } else {
         Survey::of(&directories, &args.without, keys)?.into_new(data_path.to_owned(), true)
     };
-    let is_unused = |topic: &TopicRemains| {
-        Some(&topic.name) == choice.audit_topic.as_ref()
-            || matches!(topic.remains, Remains::Log { message_count: 0, .. } | Remains::Nothing)
-    };
-    if survey.topics().iter().all(is_unused) {
-        refuse_unrelated(choice, "the newest never had a message")?;
-    }
     let warnings = survey.topics().iter().flat_map(TopicRemains::warnings);
     let warnings: Vec<String> = warnings
         .chain(manifest.warning())
@@ -165,7 +164,7 @@ fn restored_from(
         "taken_at": manifest.taken_at, "time": manifest.as_of(), "cut": manifest.cut, "warnings": warnings,
     });
     args.output.report(&new, &topics, fields);
-    Ok(())
+    Ok(warnings.is_empty())
 }
 
 /// Whether a node's files are encrypted as the new directory should be. A key file with several keys is being changed,

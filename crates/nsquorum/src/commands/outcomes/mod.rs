@@ -32,20 +32,19 @@ struct Summary {
     incomplete_because: Vec<String>,
 }
 
-pub(super) async fn run(common: &Common, wanted: Wanted, form: Form) -> anyhow::Result<()> {
+/// Returns whether the list is complete, or nobody reads it any more.
+pub(super) async fn run(common: &Common, wanted: Wanted, form: Form) -> anyhow::Result<bool> {
     let nodes = common.nodes()?;
     let summary = match list(&nodes, wanted, form).await {
-        Err(error) if error.downcast_ref().is_some_and(has_no_reader) => return Ok(()),
+        Err(error) if error.downcast_ref().is_some_and(has_no_reader) => return Ok(true),
         listed => listed?,
     };
     match form {
-        Form::Json => print(&json_line(&summary)?),
-        Form::Line => print(&format!("\n{}", summary.text())),
-        Form::Csv => {
-            complain(&summary.text());
-            Ok(())
-        }
+        Form::Json => print(&json_line(&summary)?)?,
+        Form::Line => print(&format!("\n{}", summary.text()))?,
+        Form::Csv => complain(&summary.text()),
     }
+    Ok(summary.complete)
 }
 
 fn has_no_reader(error: &std::io::Error) -> bool {

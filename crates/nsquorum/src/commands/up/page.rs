@@ -88,7 +88,10 @@ fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>, is_d
     let first = &plan.nodes[0];
     let pid = pids.first().copied().unwrap_or_default();
     let lines = [
-        (format!("nsquorum tail chat --channel me{place} &"), "prints what comes"),
+        (
+            format!("nsquorum tail chat --channel me --consume{place} &"),
+            "prints what comes",
+        ),
         (format!("nsquorum pub chat hello{place}"), ""),
         (
             format!("curl -d 'hello again' 'http://{}/pub?topic=chat'", first.http),

@@ -1,7 +1,7 @@
 //! What keeps an ephemeral channel from dropping messages that must stay. A topic's first channel takes all messages
 //! that wait, and an ephemeral one drops them when it ends.
 
-use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX};
+use nsquorum_protocol::ChannelName;
 
 use super::Config;
 use crate::state::queue::Queue;
@@ -18,10 +18,9 @@ impl Config {
         if queue.channels.is_ended_view(name) {
             return Err(Refusal::EndedView(name.clone()));
         }
-        let only_looks = name.is_ephemeral() && name.as_str().starts_with(LOOKING_CHANNEL_PREFIX);
         // With a dedup key, what it takes later could not even be published again.
         let is_at_risk = queue.held_count() > 0 || self.settings.has_key_rule() || self.settings.is_protected();
-        if only_looks && queue.channels.is_empty() && is_at_risk {
+        if name.only_looks() && queue.channels.is_empty() && is_at_risk {
             return Err(Refusal::WouldConsumeBacklog);
         }
         self.check_against_protection(queue, name)

@@ -91,7 +91,7 @@ fn a_protected_topic_keeps_its_messages() {
     for path in [
         "/channel/seek?channel=billing&to=end&drop=true",
         "/channel/finish?channel=billing&id=0000000000000001",
-        "/channel/discard?channel=billing",
+        "/channel/discard?channel=billing&all=true",
         "/topic/configure?protect=off&keep=",
     ] {
         assert_eq!(rig.refusal(path), ErrorCode::Protected, "{path}");
