@@ -114,6 +114,9 @@ async fn shake(core: &Core, stream: &mut Streaming<Dialled>, steps: &mpsc::Sende
         return Err(Failure::Gone);
     };
     let peer = identity_from_wire(hello.identity.as_ref())?;
+    if !hello.member_address.is_empty() {
+        core.invited_by.send_replace(Some(hello.member_address.clone()));
+    }
     let own_versions = core.options.versions;
     let peer_versions = ProtocolVersions {
         lowest: hello.lowest_version,

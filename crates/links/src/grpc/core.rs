@@ -85,6 +85,8 @@ pub(super) struct Core {
     pub(super) serving_lineage: OnceLock<Box<dyn Fn() -> Option<ClusterId> + Send + Sync>>,
     /// The lineage of the last other cluster that has a majority and expects a member here.
     pub(super) expected_by: watch::Sender<Option<ClusterId>>,
+    /// The peer address of the last node that has dialled this one for a member of its cluster.
+    pub(super) invited_by: watch::Sender<Option<String>>,
     epochs: AtomicU64,
     /// Nodes that are linked, or being linked, from here.
     permitted: Mutex<BTreeSet<NodeId>>,
@@ -142,6 +144,7 @@ impl Core {
             sought_by: watch::channel(None).0,
             serving_lineage: OnceLock::new(),
             expected_by: watch::Sender::new(None),
+            invited_by: watch::Sender::new(None),
             epochs: AtomicU64::new(0),
             permitted: Mutex::default(),
         }

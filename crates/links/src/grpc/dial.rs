@@ -172,6 +172,11 @@ impl Attempt {
             epoch: self.epoch.get(),
             class: class_to_wire(class),
             serving_lineage: lineage.map(|id| id.as_bytes().to_vec().into()).unwrap_or_default(),
+            member_address: self
+                .expected
+                .and(own.cluster)
+                .map(|_| core.options.own_address.clone())
+                .unwrap_or_default(),
             lane_credit_bytes: core.options.limits.class(class).lane_credit_bytes,
         }))
         .await?;

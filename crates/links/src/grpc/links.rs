@@ -96,6 +96,11 @@ impl GrpcLinks {
         named(self.core.watch_sought()).await
     }
 
+    /// Resolves with the peer address of a node that expects a member of its cluster at this one's address.
+    pub async fn invited(&self) -> String {
+        named(self.core.invited_by.subscribe()).await
+    }
+
     /// `lineage` names this node's cluster while that has a majority. Whoever has a member's address is told. A second
     /// call changes nothing.
     pub fn tell_serving(&self, lineage: impl Fn() -> Option<ClusterId> + Send + Sync + 'static) {
@@ -145,10 +150,10 @@ impl std::fmt::Debug for GrpcLinks {
 }
 
 /// Waits until somebody is named.
-async fn named(mut by: watch::Receiver<Option<PeerIdentity>>) -> PeerIdentity {
+async fn named<T: Clone>(mut by: watch::Receiver<Option<T>>) -> T {
     let by = by.wait_for(Option::is_some).await;
     by.ok()
-        .and_then(|by| *by)
+        .and_then(|by| by.clone())
         .expect("the links hold the sender, and it was waited for")
 }
 

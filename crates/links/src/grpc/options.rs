@@ -16,6 +16,8 @@ pub struct GrpcOptions {
     /// The versions of the protocol that the node says it speaks. Only tests choose others than
     /// [`ProtocolVersions::OWN`].
     pub versions: ProtocolVersions,
+    /// Where peers reach this node. A member that has lost its disk learns from it whom to ask.
+    pub own_address: String,
     /// Without one only nodes on this machine are linked.
     pub secret: Option<ClusterSecret>,
     /// The nodes of this node's cluster: no others are linked. One that has no cluster yet may ask which one there is.
@@ -48,6 +50,7 @@ impl Default for GrpcOptions {
         Self {
             limits: Limits::default(),
             versions: ProtocolVersions::OWN,
+            own_address: String::new(),
             secret: None,
             members: None,
             strangers_max: 256,

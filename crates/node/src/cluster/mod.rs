@@ -44,6 +44,8 @@ use crate::shared_settings;
 
 /// How long a founder looks for a cluster at the addresses of `--join` before it founds one.
 const LOOK_BEFORE_FOUNDING: Duration = Duration::from_secs(5);
+/// Members dial a missing one at least once a second.
+const LISTEN_BEFORE_FOUNDING: Duration = Duration::from_secs(3);
 /// A node that has no majority after this time says so, and then again and again.
 const WAITING_AFTER: Duration = Duration::from_secs(3);
 const SAY_WAITING_EVERY: Duration = Duration::from_secs(10);
@@ -110,6 +112,7 @@ impl PeerSetup {
 
     fn links(&self, identity: PeerIdentity, incarnations: KnownIncarnations) -> Arc<GrpcLinks> {
         let options = GrpcOptions {
+            own_address: self.address.clone(),
             secret: self.secret.clone(),
             strangers_max: self.strangers_max,
             incarnations,
@@ -171,9 +174,16 @@ impl PeerSetup {
 
     /// Returns when the directory has a cluster, or will have one of its own when it is opened with these options.
     pub(crate) async fn find_cluster(&self, options: &mut StoreOptions) -> Result<(), Stopped> {
-        let addresses = self.named_addresses();
+        let mut addresses = self.named_addresses();
         if addresses.is_empty() {
-            return Ok(());
+            let Some(member) = self.listen_for_members(&options.directory).await? else {
+                return Ok(());
+            };
+            tracing::warn!(
+                member,
+                "this node has no data, and a cluster expects a member here: asking to join it"
+            );
+            addresses.insert(member);
         }
         options.founding = Founding::Together;
         let options = options.clone();
@@ -199,10 +209,40 @@ impl PeerSetup {
         let links = self.links_to(&identity, &addresses);
         let (cluster, members) = self.ask_for_cluster(&links, is_founder).await?;
         tracing::info!(%cluster, node = identity.node.get(), "this node has its cluster");
+        if members
+            .iter()
+            .filter(|member| member.node != identity.node.get())
+            .count()
+            == 1
+        {
+            tracing::warn!(
+                "a cluster of two keeps each topic on both nodes, and stops while either is down: add a third"
+            );
+        }
         let written = tokio::task::spawn_blocking(move || directory.found(cluster, members)).await;
         written.context("writing the directory's identity failed")??;
         links.stop();
         Ok(())
+    }
+
+    /// The address of a node that expects a member here, if the directory has no cluster. Without that wait, a grown
+    /// cluster's first node would found another cluster when it has lost its disk.
+    async fn listen_for_members(&self, directory: &Path) -> anyhow::Result<Option<String>> {
+        let directory = directory.to_owned();
+        let has_cluster = move || Identity::read(&directory).is_ok_and(|identity| identity.cluster.is_some());
+        if self.secret.is_none() || self.environment.run_blocking(has_cluster).await {
+            return Ok(None);
+        }
+        let stranger = PeerIdentity {
+            cluster: None,
+            node: NodeId::new(self.environment.random.next()),
+            incarnation: NodeIncarnation::of_start(1, 0),
+        };
+        let links = self.links(stranger, KnownIncarnations::default());
+        links.start(self.listener()?);
+        let member = tokio::time::timeout(LISTEN_BEFORE_FOUNDING, links.invited()).await;
+        links.stop();
+        Ok(member.ok())
     }
 
     /// Whether this node is a seed, and no node of `--join` has a cluster. Without that look, a cluster's only seed
