@@ -11,7 +11,7 @@ x-node: &node
     interval: 5s
     timeout: 10s
     start_period: 1m
-  stop_grace_period: 20s
+  stop_grace_period: 50s # 30 s for consumers to finish, and the stop itself
   secrets: [cluster]
 
 services:

@@ -8,9 +8,6 @@ env:
   # Consumers leave a node that is cut off, and the Service sends them to another.
   NSQUORUM_CLOSE_CONSUMERS_AFTER: 10s
 
-backup:
-  oneCluster: true
-
 jobs:
   # A quota on memory limits refuses pods that have none.
   resources:

@@ -78,8 +78,6 @@ backup:
   enabled: false
   # Such as s3://BUCKET/PREFIX. There is then no claim, and the Jobs need room for one backup on their machine's disk.
   bucket: ""
-  # The restore Job refuses to choose between backups of unrelated clusters.
-  oneCluster: false
   # In UTC.
   schedule: "17 2 * * *"
   # How many backups are kept.
@@ -103,7 +101,8 @@ restore:
   generation: 0
   # Stops the nodes and the backups, and runs a Job that fills the new volume of pod 0. It overwrites no data.
   enabled: false
-  # One backup, or the .json file of a restore point. Empty means the newest.
+  # One backup, or the .json file of a restore point. The Job then succeeds even if its log says that something is
+  # missing. Empty means the newest, and the Job fails with 3 in that case.
   from: ""
   # Further flags of the Job's command, such as --until=2027-01-12T09:41:00Z.
   flags: []
@@ -142,7 +141,8 @@ omitUserIds: false
 nodes:
   # Before it stops, a node waits at most so long until the others can do without it. With 0 it does not wait.
   stopWaitSeconds: 0
-  # A stopping node gives NSQ's consumers at most so long to finish the messages that they hold.
+  # A stopping node gives NSQ's consumers at most so long to finish the messages that they hold. 0 means the node's
+  # default of 30. To turn the drain off, set NSQUORUM_CONSUMER_DRAIN to 0s in `env`.
   consumerDrainSeconds: 0
   # Its container is named nsquorum.
   podTemplate: {}

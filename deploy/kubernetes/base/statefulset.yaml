@@ -18,6 +18,7 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      terminationGracePeriodSeconds: 60 # 30 s for consumers to finish, and the stop itself
       affinity:
         podAntiAffinity: # a machine that dies takes one node along, not two
           requiredDuringSchedulingIgnoredDuringExecution:

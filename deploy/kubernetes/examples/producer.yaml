@@ -30,7 +30,7 @@ spec:
         - --data-path=/data
         - --forward-to=http://nsquorum.nsquorum:4151
         - --forward-keep=48h
-        - --forward-drain=15s
+        - --forward-drain=15s # what is left then stays on the volume; Kubernetes ignores the sidecar's exit code
         # To keep the way back, add this line when you change the image. Remove it to finish the upgrade.
         # env: [{name: NSQUORUM_HOLD_FEATURE_LEVEL, value: "16"}]
         startupProbe: # a command, because the node listens only on 127.0.0.1; it succeeds without the cluster

@@ -16,7 +16,7 @@ patches:
     - op: replace
       path: /spec/template/spec/containers/0/lifecycle/preStop
       value: {exec: {command: [nsquorum, node, check, --wait=600s, "--server=127.0.0.1:4151"]}}
-    - {op: add, path: /spec/template/spec/terminationGracePeriodSeconds, value: 630}
+    - {op: replace, path: /spec/template/spec/terminationGracePeriodSeconds, value: 660}
     # Consumers leave a node that is cut off, and the Service sends them to another.
     - op: add
       path: /spec/template/spec/containers/0/env/-

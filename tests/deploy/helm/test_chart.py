@@ -32,6 +32,12 @@ def node_pod(values):
     return template(values)["StatefulSet/nsquorum"]["spec"]["template"]
 
 
+def restore_job(generation):
+    objects = template(ALL_PODS | {"restore": {"enabled": True, "generation": generation}})
+    [job] = [item for item in objects.values() if item["kind"] == "Job"]
+    return job
+
+
 class Refusals(unittest.TestCase):
     def assert_refused(self, values, pattern):
         with self.subTest(values=values), self.assertRaisesRegex(Failed, pattern):
@@ -73,7 +79,7 @@ class Refusals(unittest.TestCase):
         self.assert_refused({"storage": {"size": ""}}, "Set storage.size")
 
     def test_values_that_cannot_work_are_explained(self):
-        self.assert_refused({"replicas": 2}, "two nodes cannot survive")
+        self.assert_refused({"replicas": 2}, "two nodes stop while either is down")
         self.assert_refused({"tls": {"required": True}}, "tls.required needs tls.enabled")
         self.assert_refused({"restorePoints": {"enabled": True}}, "needs backup.enabled")
         self.assert_refused(ALL_PODS | {"restore": {"enabled": True}}, "raise restore.generation")
@@ -99,6 +105,13 @@ class Safety(unittest.TestCase):
         pod = node_pod({"holdFeatureLevel": 16})
         pod["spec"]["containers"][0]["env"].remove({"name": "NSQUORUM_HOLD_FEATURE_LEVEL", "value": "16"})
         self.assertEqual(node_pod({"holdFeatureLevel": 0}), pod)
+
+    def test_the_default_drain_has_its_time_also_with_a_reused_zero(self):
+        for values in {}, {"nodes": {"consumerDrainSeconds": 0}}, {"nodes": None}:
+            pod = node_pod(values)["spec"]
+            self.assertNotIn("NSQUORUM_CONSUMER_DRAIN", [variable["name"] for variable in pod["containers"][0]["env"]])
+            self.assertEqual(60, pod["terminationGracePeriodSeconds"])
+        self.assertEqual(660, node_pod(PRODUCTION)["spec"]["terminationGracePeriodSeconds"])
 
     def test_a_drain_adds_its_variable_and_lengthens_the_stop(self):
         for wait, grace in [(0, 75), (600, 675)]:
@@ -250,6 +263,9 @@ class Adapting(unittest.TestCase):
         missing |= dict.fromkeys(["holdFeatureLevel", "eraseWithin", "pinSettings", "unpin", "omitUserIds"])
         self.assertEqual(template(ALL_PODS), template(ALL_PODS | missing))
 
+    def test_a_reused_one_cluster_changes_nothing(self):
+        self.assertEqual(template(ALL_PODS), template(ALL_PODS | {"backup": {"enabled": True, "oneCluster": True}}))
+
 
 class Restoring(unittest.TestCase):
     def job_pod(self, objects):
@@ -263,6 +279,37 @@ class Restoring(unittest.TestCase):
         pod = self.job_pod(objects)
         self.assertLessEqual({"--from=/backups/old", "--no-resend"}, set(pod["containers"][0]["args"]))
         self.assertEqual({"/backups": "nsquorum-backup", "/data": "data-3-nsquorum-0"}, mounted_claims(pod))
+
+    def test_only_a_named_backup_may_be_partial(self):
+        for named in {}, {"flags": ["--until=15m"]}, {"from": "/backups/old"}:
+            objects = template(ALL_PODS | {"restore": {"enabled": True, "generation": 1} | named})
+            self.assertEqual("from" in named, "--accept-partial" in self.job_pod(objects)["containers"][0]["args"])
+        self.assertNotIn("--accept-partial", yaml.safe_dump(template(ALL_PODS)))
+
+    def test_a_failed_restore_is_not_tried_again(self):
+        objects = template(ALL_PODS | {"restore": {"enabled": True, "generation": 1}})
+        for job in restore_job(1), objects["CronJob/nsquorum-restore"]["spec"]["jobTemplate"]:
+            self.assertEqual(0, job["spec"]["backoffLimit"])
+            self.assertEqual("Never", job["spec"]["template"]["spec"]["restartPolicy"])
+
+    def start_nodes(self, generation, jobs):
+        """A copy of the chart gives its check the Jobs that `lookup` would find."""
+        check = '{{ include "nsquorum.checkRestoreJob" (dict "root" . "jobs" (.Files.Get "jobs" | fromYamlArray)) }}'
+        with tempfile.TemporaryDirectory() as folder:
+            chart = shutil.copytree(CHART, Path(folder, "nsquorum"))
+            (chart / "jobs").write_text(yaml.safe_dump(jobs))
+            (chart / "templates/check-job.yaml").write_text(check)
+            template({"restore": {"generation": generation}}, chart=chart)
+
+    def test_no_node_starts_on_a_restore_that_has_not_succeeded(self):
+        for status in {}, {"active": 1}, {"failed": 1}:
+            with self.assertRaisesRegex(Failed, "has not succeeded, so the claim data-2-nsquorum-0 may lack"):
+                self.start_nodes(2, [restore_job(2) | {"status": status}])
+
+    def test_nodes_start_if_the_job_has_succeeded_is_deleted_or_is_given_up(self):
+        self.start_nodes(2, [restore_job(2) | {"status": {"succeeded": 1}}, {"metadata": {"name": "other"}}])
+        self.start_nodes(2, [])
+        self.start_nodes(1, [restore_job(2) | {"status": {"failed": 1}}])
 
     def test_survivors_need_no_backups(self):
         survivors = ["data-nsquorum-1", "data-nsquorum-4"]

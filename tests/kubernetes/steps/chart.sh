@@ -128,7 +128,7 @@ step_chart_scale() {
     same "$before" "$(node_pods metadata.uid)"
 }
 
-has_ledger() { q exec nsquorum-0 -- nsquorum tail ledger --channel me -n 1000 | sort -n | diff - <(seq 1000); }
+has_ledger() { nsquorum tail ledger --channel me --consume -n 1000 | sort -n | diff - <(seq 1000); }
 
 step_chart_reinstall() {
     local queue=chart before ids

@@ -50,7 +50,7 @@ step_three() {
     kubectl apply -k "$work/kubernetes/three" > /dev/null
     k rollout status statefulset/nsquorum --timeout=180s | tail -n 1
     k exec nsquorum-0 -- nsquorum pub greetings hello
-    same hello "$(k exec nsquorum-1 -- nsquorum tail greetings --channel me -n 1)"
+    same hello "$(k exec nsquorum-1 -- nsquorum tail greetings --channel me --consume -n 1)"
     # The node only keeps this pod alive, for commands from another namespace.
     kubectl run stranger --image=registry.example/nsquorum:1 -- serve > /dev/null
     kubectl wait --for=condition=Ready pod/stranger --timeout=180s > /dev/null
@@ -94,7 +94,7 @@ step_full_disks() {
     k scale statefulset nsquorum --replicas=3 > /dev/null
     ready 3 nsquorum
     eventually shows 'disk space' stranger pub backlog refused
-    same waiting "$(stranger tail backlog --channel me -n 1)"
+    same waiting "$(stranger tail backlog --channel me --consume -n 1)"
 }
 
 step_uninstall() {

@@ -63,7 +63,7 @@ step_production_rollout() {
     eventually shows :2 q get statefulset nsquorum -o 'jsonpath={.spec.template.spec.containers[0].image}'
     # Earlier versions of Kubernetes begin with the last pod, even while another is down.
     q delete pod nsquorum-2 --wait=false > /dev/null
-    sleep 40 # longer than Kubernetes' default grace period
+    sleep 70 # longer than the grace period without the production settings
     same "$before" "$(container_of 1 && container_of 2)"
 
     event "pod 0 returns, and the rollout goes on"
@@ -172,6 +172,8 @@ step_production_restore() {
     q delete job "$(restore_job)" --cascade=foreground > /dev/null
     upgrade_chart
     job_fails "$(restore_job)" 'is not empty'
+    refused 'has not succeeded' upgrade_chart --set restore.enabled=false,restore.from=
+    q delete job "$(restore_job)" --cascade=foreground > /dev/null
     upgrade_chart --set restore.enabled=false,restore.from= --wait
     healthy 3
     has_ledger
@@ -188,7 +190,7 @@ has_invoices() {
     same '' "$(sed -n '/^failed/p' "$work/published")"
     count=$(wc -l < "$work/published")
     same "$count" "$(nsquorum channel show invoices billing --json | grep -o '"waiting":[0-9]*' | cut -d: -f2)"
-    nsquorum tail invoices --channel billing -n "$count" | diff - "$work/published"
+    nsquorum tail invoices --channel billing --consume -n "$count" | diff - "$work/published"
     echo "figure: the sidecar acknowledged $count messages after the backup, and the restored cluster had all"
 }
 
@@ -223,10 +225,11 @@ step_production_topic() {
     from=$(q logs job/backup --container backup | grep -o '/backups/nsquorum/[0-9A-Z-]*' | tail -n 1)
     nsquorum topic delete ledger --yes > /dev/null
     cat > "$work/topic.yaml" <<'YAML'
+- {op: replace, path: /spec/backoffLimit, value: 0}
 - {op: move, from: /spec/template/spec/initContainers, path: /spec/template/spec/containers}
 - op: replace
   path: /spec/template/spec/containers/0/args
-  value: [restore, --from=$(BACKUPS), --one-cluster, --topic=ledger, --paused, --token-file=/etc/nsquorum/token,
+  value: [restore, --from=$(BACKUPS), --topic=ledger, --paused, --token-file=/etc/nsquorum/token,
     "--server=$(SCHEME)://nsquorum-0.nsquorum-headless.$(POD_NAMESPACE).svc:$(PORT)"]
 YAML
     # The folder also has the backup of the empty cluster.

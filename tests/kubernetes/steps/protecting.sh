@@ -85,7 +85,7 @@ restore_with() { # COMPONENT...
     apply_with_pods 1 "$@"
     ready 1
     scale_up 3
-    q exec nsquorum-2 -- nsquorum tail ledger --channel me -n 1000 | sort -n | diff - <(seq 1000)
+    q exec nsquorum-2 -- nsquorum tail ledger --channel me --consume -n 1000 | sort -n | diff - <(seq 1000)
 }
 
 step_tls_required() {
@@ -93,5 +93,5 @@ step_tls_required() {
     q rollout status statefulset/nsquorum --timeout=300s > /dev/null
     eventually shows TLS_REQUIRED plain_http GET /stats
     nsquorum pub greetings hello
-    same hello "$(nsquorum tail greetings --channel me -n 1)"
+    same hello "$(nsquorum tail greetings --channel me --consume -n 1)"
 }

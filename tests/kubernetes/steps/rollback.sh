@@ -34,7 +34,7 @@ stop_hook_waits() {
     q delete pod nsquorum-0 > /dev/null
     before=$(container_of 2)
     q delete pod nsquorum-2 --wait=false > /dev/null
-    sleep 20 # a hook that fails ends after 3 s, and the node stops within 15 s
+    sleep 50 # a hook that fails ends after 3 s, and the node drains and stops within 45 s
     same "$before" "$(container_of 2)"
     kubectl uncordon "$machine" > /dev/null
     healthy 3
@@ -105,7 +105,7 @@ step_rollback_ledger() {
     # A doubled message would push this one out of those that are read.
     nsquorum pub inside last
     count=$(($(messages_of go-nsq) + $(messages_of HTTP) + 2))
-    nsquorum tail inside --channel ledger -n "$count" > "$work/ledger"
+    nsquorum tail inside --channel ledger --consume -n "$count" > "$work/ledger"
     same 'repeated last' "$(sed -n '1p; $p' "$work/ledger" | xargs)"
     for producer in go-nsq HTTP; do
         sed -n "s/^$producer //p" "$work/ledger" | diff - <(seq 0 $(($(messages_of "$producer") - 1)))

@@ -33,7 +33,7 @@ step_teams() {
     as_account shop pub invoices hello
     refused publish=ledger as_account shop pub ledger hello
     refused token as_account stranger pub invoices hello
-    same hello "$(nsquorum tail invoices --channel billing -n 1)"
+    same hello "$(nsquorum tail invoices --channel billing --consume -n 1)"
     step_backup
 }
 

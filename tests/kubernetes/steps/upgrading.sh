@@ -33,7 +33,7 @@ runs_in_production() {
     local i
     rolled_out
     healthy 3
-    same '630 630 630' "$(node_pods spec.terminationGracePeriodSeconds)"
+    same '660 660 660' "$(node_pods spec.terminationGracePeriodSeconds)"
     for i in 0 1 2; do same "$("$binary" --version)" "$(q exec "nsquorum-$i" -- nsquorum --version)"; done
 }
 

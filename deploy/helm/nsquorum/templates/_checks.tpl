@@ -10,7 +10,7 @@
   {{- $_ := required "Set storage.className; `kubectl get storageclass` lists the classes." .Values.storage.className }}
   {{- $_ := required "Set storage.size to the size of each node's volume, such as 100Gi." .Values.storage.size }}
   {{- if eq (int .Values.replicas) 2 }}
-    {{- fail "Set replicas to 1, or to at least 3: two nodes cannot survive the loss of one." }}
+    {{- fail "Set replicas to 1, or to at least 3: two nodes stop while either is down." }}
   {{- end }}
   {{- if and .Values.tls.required (not .Values.tls.enabled) }}
     {{- fail "tls.required needs tls.enabled." }}
@@ -195,6 +195,26 @@ weaker is left to the nodes.
       (printf "A restore has replaced the volumes of generation %d." (int (.Values.restore).generation))
       "Set restore.generation to that of the newest restore."
       (printf "To use these volumes anyway, delete the ConfigMap %s." $name)) }}
+  {{- end }}
+{{- end }}
+
+{{/*
+`jobs` are the namespace's Jobs. A restore that lacks something fails, but leaves a volume on which a node would start.
+*/}}
+{{- define "nsquorum.checkRestoreJob" }}
+  {{- $claim := printf "%s-nsquorum-0" (include "nsquorum.dataVolume" .root) }}
+  {{- range $job := .jobs }}
+    {{- $isRestore := eq (dig "metadata" "labels" "app.kubernetes.io/name" "" $job) "nsquorum-restore" }}
+    {{- if and $isRestore (not (dig "status" "succeeded" 0 $job)) }}
+      {{- range $job.spec.template.spec.volumes }}
+        {{- if and (eq .name "data") (eq (dig "persistentVolumeClaim" "claimName" "" .) $claim) }}
+          {{- include "nsquorum.refuse" (list
+            (printf "The Job %s has not succeeded, so the claim %s may lack messages." $job.metadata.name $claim)
+            "If it still runs, wait. Otherwise read its log. To restore again, raise restore.generation."
+            "To start the nodes on what the claim has, first delete the Job.") }}
+        {{- end }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}
 

@@ -10,6 +10,12 @@
 {{- include "nsquorum.checkGeneration" . }}
 {{- include "nsquorum.checkReplaced" . }}
 {{- include "nsquorum.checkSurvivors" . }}
+{{- if and (.Values.restore).generation (not .Values.restore.enabled) }}
+  {{- if not (lookup "apps/v1" "StatefulSet" .Release.Namespace "nsquorum") }}
+    {{- $jobs := (lookup "batch/v1" "Job" .Release.Namespace "").items }}
+    {{- include "nsquorum.checkRestoreJob" (dict "root" . "jobs" $jobs) }}
+  {{- end }}
+{{- end }}
 {{- if and .Release.IsUpgrade (include "nsquorum.seesKubernetes" .) }}
   {{- include "nsquorum.checkSecrets" . }}
 {{- end }}

@@ -21,8 +21,8 @@ spec:
     - {{ printf "--from=%s" ($restore.from | default "$(BACKUPS)") | quote }}
     - --data-path=/data
     - --peer-broadcast-address=nsquorum-0.nsquorum-headless:4170
-    {{- if .Values.backup.oneCluster }}
-    - --one-cluster
+    {{- if $restore.from }}
+    - --accept-partial # who names a backup has chosen what it has
     {{- end }}
     {{- include "nsquorum.encryptionFlag" . | nindent 4 }}
     {{- range $restore.flags }}
@@ -109,7 +109,7 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels: {app.kubernetes.io/name: nsquorum-restore}
 spec:
-  backoffLimit: 0
+  backoffLimit: 0 # after a partial restore, a second pod would only say that the volume is not empty
   template:
     {{- $pod | nindent 4 }}
 {{- end }}

@@ -16,9 +16,9 @@ spec:
   {{- with .Values.priorityClassName }}
   priorityClassName: {{ quote . }}
   {{- end }}
-  {{- with add (.Values.nodes).stopWaitSeconds (.Values.nodes).consumerDrainSeconds }}
-  terminationGracePeriodSeconds: {{ add . 30 }}
-  {{- end }}
+  {{- $drain := (.Values.nodes).consumerDrainSeconds | default 30 }}
+  # The stop hook, the consumers' drain, and the stop itself.
+  terminationGracePeriodSeconds: {{ add (.Values.nodes).stopWaitSeconds $drain 30 }}
   # A machine that dies takes one node along, not two.
   {{- include "nsquorum.awayFromNodes" . | nindent 2 }}
   {{- if .Values.zones.enabled }}

@@ -10,7 +10,7 @@ spec:
   schedule: "@yearly"
   jobTemplate:
     spec:
-      backoffLimit: 0
+      backoffLimit: 0 # after a partial restore, a second pod would only say that the volume is not empty
       template:
         metadata:
           labels: {app.kubernetes.io/name: nsquorum-restore}

@@ -10,9 +10,6 @@ patches:
       name: nsquorum-backup
       namespace: nsquorum
     $patch: delete
-- target: {kind: CronJob, name: nsquorum-restore}
-  patch: |
-    - {op: add, path: /spec/jobTemplate/spec/template/spec/containers/0/args/-, value: --one-cluster}
 # A quota on memory limits refuses pods that have none.
 - target: {kind: CronJob, name: nsquorum-backup|nsquorum-restore}
   patch: |

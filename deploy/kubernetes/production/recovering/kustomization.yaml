@@ -12,8 +12,6 @@ patches:
     - {op: replace, path: /spec/template/spec/containers/0/args/1, value: --data-path=/survivor}
     - {op: replace, path: /spec/template/spec/containers/0/args/2, value: --into=/data}
     - {op: replace, path: /spec/template/spec/containers/0/args/3, value: --yes}
-    - {op: test, path: /spec/template/spec/containers/0/args/4, value: --one-cluster}
-    - {op: remove, path: /spec/template/spec/containers/0/args/4}
     - op: replace
       path: /spec/template/spec/containers/0/volumeMounts/0
       value: {name: survivor, mountPath: /survivor}

@@ -1,5 +1,6 @@
 # Leaves out the nodes and the backups, and runs a Job that restores the newest backup to a new volume of pod 0.
 # List it last; it needs ../backup. When the Job is complete, list ../restored in its place.
+# If it fails with 3, the volume is filled, but lacks what the Job's log names.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [job.yaml]
