@@ -91,8 +91,13 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	if c.contact != nil {
 		names = c.contact.polls.namesFor(req.path)
 	}
+	headers := names.headers()
+	if c.mayBeStored && req.query.Has("defer") {
+		// Otherwise the node fails the repeat while a consumer holds the earlier attempt's message.
+		headers += "X-NSQ-Repeat: true\r\n"
+	}
 	silence := req.wait + silenceMax + time.Duration(len(req.body))*silencePerByte
-	answer, failed := target.send(ctx, req.encode(target.authority, token, names.headers()), silence)
+	answer, failed := target.send(ctx, req.encode(target.authority, token, headers), silence)
 	if failed == nil {
 		if answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer) == nil {
 			c.cluster.noteAnswer(req.query.Get("topic"), target, answer, isRetry)

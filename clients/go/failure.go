@@ -27,9 +27,9 @@ const (
 
 // After any other 5xx, the message may be stored.
 var notStoredCodes = map[string]bool{
-	"AUTH_FAILED": true, "DISK_FULL": true, "NO_MEMORY_FOR_TOPIC": true, "RECOVERING": true, "RESTORING": true,
-	"TOO_MANY_DEFERRED": true, "TOO_MANY_NEW_TOPICS": true, "TOO_MANY_TOPICS": true, "TOPIC_FULL": true,
-	"TOPIC_STOPPED": true,
+	"AUTH_FAILED": true, "DISK_FULL": true, "DUPLICATE_IN_FLIGHT": true, "NO_MEMORY_FOR_TOPIC": true,
+	"RECOVERING": true, "RESTORING": true, "TOO_MANY_DEFERRED": true, "TOO_MANY_NEW_TOPICS": true,
+	"TOO_MANY_TOPICS": true, "TOPIC_FULL": true, "TOPIC_STOPPED": true,
 }
 
 type failure struct {

@@ -4,6 +4,7 @@ import itertools
 import unittest
 
 from harness.ports import Ports
+from harness.waiting import wait_for
 
 from cluster import Cluster
 from drivers import expect, play, with_each_library
@@ -136,6 +137,40 @@ class Publishing(unittest.TestCase):
         expect(driver.client(**proxy.settings("shop")).publish(topic, "y"), is_duplicate=True)
         self.assertEqual(len(cluster.unfinished(topic)), 2)
         self.assertEqual(driver.log_lines("may be stored twice", topic), [])
+
+    @with_each_library
+    def test_a_handler_that_publishes_its_own_message_with_a_delay_gets_no_ok(self, driver, cluster):
+        topic = cluster.new_topic(dedup_key="body")
+        cluster.publish(topic, "x")
+        worker = driver.client(**cluster.settings("billing")).worker(topic)
+        message = worker.take()
+
+        def end_the_call(request):
+            answer = request.forward()
+            answer.headers["retry-after"] = "3600"
+            return answer
+
+        proxy = Proxy(cluster, "/pub", [node_error(503, "DISK_FULL"), pass_on, end_the_call])
+        published = driver.client(**proxy.settings("shop")).publish(topic, message.body, delay=600)
+        worker.stop_after(message)
+        expect(published, outcome="not stored", code="DUPLICATE_IN_FLIGHT")
+        self.assertEqual([request.headers["X-NSQ-Repeat"] for request in proxy.requests], [None] * 3)
+
+    @with_each_library
+    def test_a_delayed_publish_whose_answer_is_lost_gets_ok_while_its_message_is_in_flight(self, driver, cluster):
+        topic = cluster.new_topic(dedup_key="body")
+        worker = driver.client(**cluster.settings("billing")).worker(topic)
+
+        def lose_answer_after_delivery(request):
+            request.forward()
+            wait_for("the delivery", worker.qsize)
+
+        proxy = Proxy(cluster, "/pub", [lose_answer_after_delivery, node_error(503, "DISK_FULL")])
+        published = driver.client(**proxy.settings("shop")).publish(topic, "x", delay=0.001)
+        message = worker.take()
+        worker.stop_after(message)
+        expect(published, outcome="ok", id=message.id, is_duplicate=True)
+        self.assertEqual([request.headers["X-NSQ-Repeat"] for request in proxy.requests], [None, "true", "true"])
 
     @with_each_library
     def test_a_topic_without_dedup_key_is_logged_once(self, driver, cluster):

@@ -12,6 +12,7 @@ from ._http import NoResponse, Request, Response
 NOT_STORED_CODES = {
     "AUTH_FAILED",
     "DISK_FULL",
+    "DUPLICATE_IN_FLIGHT",
     "NO_MEMORY_FOR_TOPIC",
     "RECOVERING",
     "RESTORING",

@@ -175,8 +175,12 @@ class Call:
         self.tried_node = node
         self.tried_at = time.monotonic()
         names = self.polls.names_for(request.path) if self.polls else PollNames()
+        headers = names.headers()
+        if self.may_be_stored and "defer" in request.query:
+            # Otherwise the node fails the repeat while a consumer holds the earlier attempt's message.
+            headers["X-NSQ-Repeat"] = "true"
         silence_s = request.wait_s + SILENCE_MAX_S + len(request.body) / UPLOAD_BYTES_PER_S
-        send = Send(node, request.encode(node, names.headers()), self.deadline, silence_s)
+        send = Send(node, request.encode(node, headers), self.deadline, silence_s)
         try:
             response = yield send
         except GeneratorExit:

@@ -72,7 +72,7 @@ final class Call {
         for (long attempts = 1; ; attempts++) {
             String token = cluster.token().value();
             try {
-                T result = attempt(node, caller.prepare(request), token, read, attempts > 1);
+                T result = attempt(node, prepare(request), token, read, attempts > 1);
                 if (attempts > 1) {
                     cluster.preferred().set(node);
                 }
@@ -102,6 +102,12 @@ final class Call {
                 pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
             }
         }
+    }
+
+    private Request prepare(Request request) {
+        // Without the header, the node fails a repeat while a consumer holds the earlier attempt's message.
+        boolean isRepeat = mayBeStored && request.query().containsKey("defer");
+        return caller.prepare(isRepeat ? request.withHeader("X-NSQ-Repeat", "true") : request);
     }
 
     private <T> T attempt(Node node, Request request, String token, Function<Response, T> read, boolean isRetry)

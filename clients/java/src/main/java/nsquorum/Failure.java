@@ -21,8 +21,8 @@ final class Failure extends Exception {
     private static final long serialVersionUID = 1;
     // After any other 5xx, the message may be stored.
     private static final Set<String> NOT_STORED_CODES = Set.of(
-            "AUTH_FAILED", "DISK_FULL", "NO_MEMORY_FOR_TOPIC", "RECOVERING", "RESTORING", "TOO_MANY_DEFERRED",
-            "TOO_MANY_NEW_TOPICS", "TOO_MANY_TOPICS", "TOPIC_FULL", "TOPIC_STOPPED");
+            "AUTH_FAILED", "DISK_FULL", "DUPLICATE_IN_FLIGHT", "NO_MEMORY_FOR_TOPIC", "RECOVERING", "RESTORING",
+            "TOO_MANY_DEFERRED", "TOO_MANY_NEW_TOPICS", "TOO_MANY_TOPICS", "TOPIC_FULL", "TOPIC_STOPPED");
     private static final Pattern CERTIFICATE_ALERT = Pattern.compile("fatal alert: \\w*(certificate|unknown_ca)");
 
     final Kind kind;
