@@ -16,6 +16,7 @@ import urllib.request
 from pathlib import Path
 from urllib.parse import urlencode
 
+from harness import nsq_tcp
 from harness.nodes import Node, seed_flags
 from harness.processes import PATIENCE_S, stop_all
 from harness.repository import ROOT
@@ -166,6 +167,32 @@ class Cluster:
         finally:
             self.start(node)
             self.until_healthy()
+
+    @contextlib.contextmanager
+    def draining(self, node):
+        """The node has got SIGTERM, and waits for an NSQ consumer that holds a message."""
+        topic = self.new_topic()
+        self.publish(topic, "held")
+        with nsq_tcp.Client(node.ports.port()) as consumer:
+            consumer.identify(feature_negotiation=True, tls_v1=True)
+            consumer.socket = self.tls.wrap_socket(consumer.socket, server_hostname="127.0.0.1")
+            consumer.frame()
+            consumer.command(b"AUTH", self.token("billing").encode())
+            consumer.frame()
+            consumer.ok(f"SUB {topic} billing".encode())
+            consumer.command(b"RDY 1")
+            consumer.message()
+            logged = len(node.process.text())
+            node.process.terminate()
+            wait_for("the drain", lambda: "waiting for consumers" in node.process.text()[logged:])
+            try:
+                yield
+                assert node.process.poll() is None, "the drain has ended before the scene"
+            finally:
+                consumer.close()
+                node.process.wait(PATIENCE_S)
+                self.start(node)
+                self.until_healthy()
 
     @contextlib.contextmanager
     def frozen(self, node):

@@ -32,7 +32,6 @@ CUSTOMERS = 20
 SLOW_EVERY = 19
 SLOW_MS = 3000
 # The settings of docs/operating/production.md, with order.
-NODE_FLAGS = ["--consumer-drain=30s"]
 TOPIC = ["dedup_key=json:/seller,json:/number", "order_key=json:/customer", "max_bytes=40GiB", "compression=on"]
 CHANNEL = ["order=on", "max_attempts=8", "retry=1m,10m,1h,6h", "http_receive=on"]
 
@@ -82,7 +81,7 @@ class Workers(unittest.TestCase):
         """`commands` has the worker of each channel."""
         self.commands = commands
         self.handlers = {channel: Handlers() for channel in commands}
-        self.cluster = Cluster(flags=NODE_FLAGS)
+        self.cluster = Cluster()
         self.addCleanup(self.cluster.close)
         self.operate("topic", "set", "invoices", *TOPIC)
         for channel in commands:

@@ -5,7 +5,7 @@ import unittest
 
 from harness.waiting import wait_for
 
-from cluster import Cluster
+from cluster import SLOW_RETRIES, Cluster
 from drivers import LIBRARIES, expect, shared_drivers
 
 NUMBERS = range(4)
@@ -73,6 +73,11 @@ class Faults(unittest.TestCase):
             self.expect_service()
         self.assertEqual(self.cluster.unfinished(self.topic), [])
 
+    def test_a_leader_that_drains(self):
+        with self.cluster.draining(self.leader):
+            self.expect_service()
+        self.assertEqual(self.cluster.unfinished(self.topic), [])
+
     def test_a_frozen_node(self):
         with self.cluster.frozen(self.leader):
             self.expect_service()
@@ -84,3 +89,28 @@ class Faults(unittest.TestCase):
             self.publish(1, outcome="unknown", timeout=7)
         self.expect_service()
         self.assertEqual(self.cluster.unfinished(self.topic), [])
+
+
+class OneAddress(unittest.TestCase):
+    def test_a_node_that_drains_takes_publishes_and_results_and_the_workers_wait_for_its_return(self):
+        cluster = Cluster()
+        self.addCleanup(cluster.close)
+        node = cluster.nodes[0]
+        only_node = {"servers": cluster.urls(node)[:1]}
+        scenes = []
+        for driver in shared_drivers(False).values():
+            # With one place, the result travels with the next poll. With two, a poll waits beside the handler.
+            for concurrency in (1, 2):
+                topic = cluster.new_topic(SLOW_RETRIES)
+                cluster.publish(topic, "a")
+                shop = driver.client(**cluster.settings("shop") | only_node)
+                worker = driver.client(**cluster.settings("billing") | only_node).worker(topic, concurrency=concurrency)
+                scenes.append((topic, shop, worker, worker.take()))
+        with cluster.draining(node):
+            for topic, shop, worker, message in scenes:
+                worker.settle(message)
+                cluster.until_states(topic)
+                expect(shop.publish(topic, "b"), outcome="ok")
+        for topic, _, worker, _ in scenes:
+            worker.stop_after(expect(worker.take(), body="b", attempts=1))
+            self.assertEqual(cluster.unfinished(topic), [])
