@@ -465,22 +465,6 @@ tests:
         eval_time: 2m
         exp_samples: []
 
-  - name: late finishes make a ticket, and a late channel does not
-    interval: 1m
-    input_series:
-      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="late",severity="warning"}'
-        values: '1x20'
-      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="late_finishes",severity="warning"}'
-        values: '_x10 1x10'
-    promql_expr_test:
-      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLateFinishes",alertstate="firing"})
-        eval_time: 9m
-        exp_samples: []
-      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLateFinishes",alertstate="firing"})
-        eval_time: 15m
-        exp_samples:
-          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
-
   - name: only the disk with a tenth of its syncs above 50 ms is slow
     interval: 1m
     input_series:

@@ -40,10 +40,6 @@ tests:
         values: '1x15'
       - series: 'nsquorum_affected{job="nsquorum",instance="a",code="retry_dropped",topic="t"}'
         values: '1x15'
-      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="late_finishes"}'
-        values: '1x15'
-      - series: 'nsquorum_affected{job="nsquorum",instance="a",code="late_finishes",topic="t",channel="c"}'
-        values: '1x15'
       - series: 'nsquorum_problems{job="nsquorum",instance="a",code="erase_overdue"}'
         values: '1x15'
       - series: 'nsquorum_affected{job="nsquorum",instance="a",code="erase_overdue",topic="t"}'
@@ -112,13 +108,6 @@ tests:
             exp_annotations:
               summary: Topic t of nsquorum has dropped a deferred duplicate that may be a consumer's retry
               manual: docs/operating/monitoring.md#nsquorumretrydropped
-      - alertname: NsquorumLateFinishes
-        eval_time: 15m
-        exp_alerts:
-          - exp_labels: {job: nsquorum, topic: t, channel: c, severity: ticket}
-            exp_annotations:
-              summary: Clients of channel c of topic t of nsquorum may be dropping messages that keep failing
-              manual: docs/operating/monitoring.md#nsquorumlatefinishes
       - alertname: NsquorumEraseOverdue
         eval_time: 15m
         exp_alerts:

@@ -46,7 +46,7 @@ class Stock(ClusterTest):
         node = (self.cluster.leader(self.topic) + (not at_leader)) % self.cluster.count
         lines = self.start(language, FAILING[language] % (self.topic, self.cluster.every("tcp")[node]))
         self.until_equal(lambda: self.left("billing"), 0)
-        self.assertEqual([int(line) for line in lines()], [1, 2, 3, 4] + [5] * 16)
+        self.assertEqual([int(line) for line in lines()], [1] + [2] * 19)
         [dead] = self.messages("&channel=billing&state=dead")
         self.assertEqual(dead["body"], b"always fails")
 

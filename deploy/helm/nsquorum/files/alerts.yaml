@@ -275,22 +275,6 @@ groups:
             has dropped a deferred duplicate that may be a consumer's retry
           manual: docs/operating/monitoring.md#nsquorumretrydropped
 
-      - alert: NsquorumLateFinishes
-        expr: |
-          max by (job, topic, channel) (nsquorum_affected{code="late_finishes"})
-          or max by (job) (
-            nsquorum_problems{code="late_finishes"}
-            unless on (job, instance, code) nsquorum_affected
-          ) > 0
-        for: 5m
-        labels: {severity: ticket}
-        annotations:
-          summary: >-
-            Clients of {{ with $labels.channel }}channel {{ . }} of {{ end -}}
-            {{ with $labels.topic }}topic {{ . }} of {{ end }}{{ $labels.job }}
-            may be dropping messages that keep failing
-          manual: docs/operating/monitoring.md#nsquorumlatefinishes
-
       # A member names either a topic or a forwarding node.
       - alert: NsquorumEraseOverdue
         expr: |
