@@ -129,9 +129,33 @@ class Cluster(VaultTest):
         self.assertEqual((usable["path"], newest["state"]), (cut["path"], "no cut"))
         verified = self.nsquorum("verify backups", code=WARNED)
         self.assertIn(newest["path"], verified.stdout + verified.stderr)
-        self.assertIn(newest["path"], str(self.restore("backups")["warnings"]))
+        self.assertIn(newest["path"], str(self.restore("backups", code=WARNED)["warnings"]))
         self.assertEqual(self.bodies(), self.published[:-1])
-        self.assertFalse(self.assert_restores_all(uncut["path"])["cut"])
+        self.assertFalse(self.assert_restores_all(uncut["path"], code=WARNED)["cut"])
+
+    def test_an_incomplete_backup_is_restored_only_by_its_name_and_both_commands_exit_with_3(self):
+        self.start_cluster("")
+        self.create_on("lonely", 2)
+        self.publish()
+        self.kill(2)
+        self.until_equal(lambda: self.topic("lonely").get("leader"), None)
+        [backup] = self.rows("backup --to backups", code=WARNED)
+        self.assertEqual(backup["incomplete_topics"], ["lonely"])
+        self.assertIn(backup["path"], self.nsquorum("restore --from backups --data-path no", code=1).stderr)
+        self.nsquorum(f"restore --from {backup['path']} --data-path accepted --accept-partial")
+        self.assert_restores_all(backup["path"], code=WARNED)
+
+    def test_the_step_down_to_one_replica_needs_yes(self):
+        self.start_cluster("")
+        self.publish()
+        self.until_healthy()
+        first, second, third = map(self.id_of, NODES)
+        self.processes[2].may_exit = True
+        self.ask(f"node remove {third}")
+        self.until_equal(lambda: {replica["node"] for replica in self.topic("orders")["replicas"]}, {first, second})
+        for command in (f"node remove {second}", f"node drain {second}", "topic replicas orders 1"):
+            self.assertIn("--yes", self.ask(command, code=1).stderr)
+        self.assertEqual(len(self.topic("orders")["replicas"]), 2)
 
     def test_a_wrong_clock_on_the_backup_machine_dates_nothing(self):
         library = str(self.folder / "clock.so")

@@ -30,7 +30,7 @@ class InvoicesTest(VaultTest):
         for number in range(30):
             self.invoice(number, node=number % len(self.processes))
         self.invoice(30, query=f"&defer={3 * 86_400_000}")
-        self.ask("tail invoices --channel billing -n 7")
+        self.ask("tail invoices --channel billing -n 7 --consume")
         self.ask("tail invoices --channel billing -n 1 --requeue")
         self.until_equal(lambda: len(self.rows("dead list invoices billing")), 1)
 
@@ -152,7 +152,7 @@ class Refusals(InvoicesTest):
         self.assertIn("nsquorum topic unpause copy", said)
         self.until_equal(lambda: [row["topic"] for row in self.rows("topic list") if row["paused"]], ["copy"])
         self.ask("topic unpause copy")
-        self.assertIn("early", self.ask("tail copy --channel late -n 1").stdout)
+        self.assertIn("early", self.ask("tail copy --channel late -n 1 --consume").stdout)
 
     def test_a_topic_that_was_paused_in_the_backup_says_so(self):
         self.ask("topic pause invoices")

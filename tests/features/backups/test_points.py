@@ -116,7 +116,7 @@ class Points(VaultTest):
         follower.until_said("a clock was set back")
         follower.stop()
         self.assert_restores_all("backups")
-        self.restore(f"backups --until {future}")
+        self.restore(f"backups --until {future}", code=WARNED)
         self.assertEqual(self.bodies(), self.published[:-1])
         self.assertIn("dated in the future", self.nsquorum("verify backups --until 2100-01-01", code=WARNED).stderr)
 

@@ -118,19 +118,19 @@ class VaultTest(NodesTest):
             self.processes[node].kill()
             self.processes.pop(node).wait()
 
-    def restore(self, source, key=""):
+    def restore(self, source, key="", code=0):
         """The restored node takes the place of all others. Returns what `restore` says."""
         self.kill(*self.processes)
         data = f"restored-{secrets.token_hex(4)}"
-        said = self.nsquorum(f"restore --from {source} --data-path {data} {key} --json").stdout
+        said = self.nsquorum(f"restore --from {source} --data-path {data} {key} --json", code=code).stdout
         self.start_alone(key, data)
         return json.loads(said)
 
     def bodies(self, of="orders"):
         return self.ask(f"peek {of} --count 1000 --raw").stdout.split()
 
-    def assert_restores_all(self, source, key=""):
-        said = self.restore(source, key)
+    def assert_restores_all(self, source, key="", code=0):
+        said = self.restore(source, key, code)
         self.assertEqual(self.bodies(), self.published)
         return said
 

@@ -182,7 +182,8 @@ class WayBack(unittest.TestCase):
             self.assertEqual(comparisons(node, "disputed"), 0, node.name)
 
     def replace_program(self, node, binary):
-        self.assertEqual(node.process.stop(), 0)
+        # A host may stop with a backlog, because its producer goes on.
+        self.assertIn(node.process.stop(), [0] if node in self.members else [0, 3])
         node.binary = binary
         node.restart()
         self.until_healthy()

@@ -116,12 +116,12 @@ class Retiring(SharedNodesTest):
         self.assertEqual(host.process.wait(PATIENCE_S), 0)
         self.assertEqual(self.cluster.bodies(self.topic), ["under way", *numbered(100)])
 
-    def test_sigterm_without_a_cluster_stops_and_keeps_the_backlog(self):
+    def test_sigterm_without_a_cluster_exits_with_3_and_keeps_the_backlog(self):
         host = self.site.host(self.link.url)
         self.link.cut(self.topic)
         host.publish(self.topic, numbered(3))
-        self.assertEqual(host.process.stop(), 0)
-        self.assertRegex(host.process.text(), "they stay on this disk.*waiting=3")
+        self.assertEqual(host.process.stop(), 3)
+        self.assertIn("(3 waiting, 0 dead); keep this disk", host.process.text())
         self.link.restore(self.topic)
         host.restart()
         self.assert_stored(numbered(3), host)

@@ -165,7 +165,7 @@ class Refusals(SharedNodesTest):
     def test_a_host_reminds_the_cluster_of_its_dead_letters(self):
         self.host.publish(self.topic, ["x" * (MAX_MSG_SIZE + 1)])
         self.host.until_forwarded(self.topic)
-        self.assertEqual(self.host.process.stop(), 0)
+        self.assertEqual(self.host.process.stop(), 3)
         # The cluster forgets refusals when it restarts. A host reports with its first request, and then each minute.
         self.cluster.kill()
         self.cluster.restart()

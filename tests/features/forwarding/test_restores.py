@@ -141,6 +141,7 @@ class Restores(unittest.TestCase):
     def test_a_keeping_host_waits_at_a_stranger_until_it_is_adopted(self):
         self.begin(KEEP)
         self.adopt_at_stranger()
+        self.assertFalse(self.host.may_retire())
 
     def test_a_waiting_host_names_the_way_out_beside_the_address_that_is_down(self):
         self.begin(KEEP)
@@ -161,7 +162,6 @@ class Restores(unittest.TestCase):
         self.cluster.ask("hosts", "adopt", waiting)
         self.host.until_forwarded("invoices")
         self.assertEqual(self.cluster.bodies("invoices"), NEW)
-        self.assertFalse(self.host.may_retire())
 
     def test_an_adoption_with_a_resend_brings_the_copies_before_the_backlog(self):
         self.begin(KEEP)
@@ -281,34 +281,30 @@ class Restores(unittest.TestCase):
         shutil.copytree(directory, self.cluster.data)
         self.cluster.restart()
 
-    def test_another_host_follows_a_stranger_and_says_so(self):
+    def test_a_host_without_copies_waits_at_a_stranger_too(self):
         self.begin()
-        self.replace_cluster()
-        self.host.until_forwarded("invoices")
-        self.assertEqual(self.cluster.stats("invoices")["message_count"], len(NEW))
-        self.assertIn("cluster_changed", self.host.advice())
+        self.adopt_at_stranger()
 
     def test_a_forgotten_flag_stops_the_start_until_the_named_file_is_deleted(self):
-        self.begin(KEEP)
+        self.begin()
         self.host.kill()
         self.assertIn("nsquorum.forwarding", nsquorum(*self.host.arguments(), code=2).stderr)
         (self.host.data / "nsquorum.forwarding").unlink()
         self.host.serve()
         wait_for("the warning", lambda: "was_forwarding" in self.host.advice())
 
-    def test_restore_does_not_choose_the_backup_of_an_empty_stranger(self):
-        self.begin(KEEP)
+    def test_restore_does_not_choose_among_unrelated_clusters(self):
+        self.begin()
         [good] = self.vault.glob("2*")
         self.cluster.lose_disk()
-        self.cluster.serve("--audit-topic=audit")
+        self.host.kill()
+        self.cluster.restart()
         self.cluster.create("invoices")
+        self.cluster.publish("invoices", NEW)
         self.assertIn("unrelated cluster", self.cluster.ask("backup", f"--to={self.vault}").stderr)
         restore = ["restore", f"--data-path={self.site.folder / 'restored'}"]
         self.assertIn(str(good), nsquorum(*restore, f"--from={self.vault}", code=1).stderr.splitlines()[-1])
-        self.cluster.publish("invoices", NEW)
-        self.cluster.ask("backup", f"--to={self.vault}")
-        self.assertIn("--one-cluster", nsquorum(*restore, f"--from={self.vault}", "--one-cluster", code=1).stderr)
-        nsquorum(*restore, f"--from={good}", "--one-cluster")
+        nsquorum(*restore, f"--from={good}")
 
 
 class RecoveredMember(unittest.TestCase):

@@ -24,7 +24,6 @@ REASONS_FOR_NO_ALERT = {
     "account_refused": "any account could raise it at will; its producer gets the error",
     "backlog_unknown": "machines without a backlog come and go; host_silent has the alert",
     "channel_refused": "the client that asked gets the error",
-    "cluster_changed": "messages that it holds up or strands raise not_forwarding or resend_incomplete",
     "copies_released": "it matters only after a restore, which then raises resend_incomplete",
     "drill": "it would fire throughout every drill",
     "files_deleted": "the node has saved the files; if it could not, it raises next_start_fails",

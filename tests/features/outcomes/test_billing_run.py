@@ -10,6 +10,7 @@ from harness.waiting import until
 from one_node import OneNode
 
 CHANNEL = "topic=invoices&channel=billing"
+PARTIAL = 3
 
 
 class BillingRun(OneNode):
@@ -42,8 +43,8 @@ class BillingRun(OneNode):
 
         self.work(count, item_for)
 
-    def lines(self, words, *arguments):
-        return [json.loads(line) for line in self.ask(words, *arguments, "--json").stdout.splitlines()]
+    def lines(self, words, *arguments, code=0):
+        return [json.loads(line) for line in self.ask(words, *arguments, "--json", code=code).stdout.splitlines()]
 
     def groups(self, words="dead list invoices/billing"):
         return {group["reason"]: group["count"] for group in self.lines(f"{words} --groups")}
@@ -94,7 +95,8 @@ class BillingRun(OneNode):
         *after, end_of_second = self.lines(outcomes, "--from", border)
         self.assertEqual([before, after], [rows[:2], rows[2:]])
         self.assertTrue(end_of_first["complete"] and end_of_second["complete"])
-        self.assertFalse(self.lines(outcomes, "--count=3")[-1]["complete"])
+        self.assertFalse(self.lines(outcomes, "--count=3", code=PARTIAL)[-1]["complete"])
+        self.assertFalse(self.lines(outcomes, "--count=3", "--accept-partial")[-1]["complete"])
         self.assertTrue(self.lines(outcomes, "--count=4")[-1]["complete"])
 
         sheet = self.ask(outcomes, "--csv").stdout.removeprefix("\ufeff")
@@ -106,9 +108,10 @@ class BillingRun(OneNode):
         self.ask("pub invoices gone")
         self.ask("channel empty invoices/billing --yes")
         for flags in [], ["--from=1h"], ["--until=1h"]:
-            self.assertFalse(self.lines("peek invoices/billing --outcomes", *flags)[-1]["complete"], flags)
+            last = self.lines("peek invoices/billing --outcomes", *flags, code=PARTIAL)[-1]
+            self.assertFalse(last["complete"], flags)
         self.ask("pub invoices waiting")
-        last = self.lines("peek invoices/billing --outcomes --from=1h")[-1]
+        last = self.lines("peek invoices/billing --outcomes --from=1h", code=PARTIAL)[-1]
         self.assertEqual(last["totals"], {"waiting": 1})
         self.assertFalse(last["complete"])
         self.assertTrue(self.lines("peek invoices/billing --outcomes --from=02")[-1]["complete"])
@@ -131,7 +134,7 @@ class BillingRun(OneNode):
         self.fill(["RE-1"])
         self.ask("topic delete invoices --yes")
         self.fill(["RE-2"])
-        self.assertFalse(self.lines("peek invoices/billing --outcomes --from=1h")[-1]["complete"])
+        self.assertFalse(self.lines("peek invoices/billing --outcomes --from=1h", code=PARTIAL)[-1]["complete"])
         self.ask("peek invoices/billing --outcomes --from=1h --until=2h", code=1)
 
     def test_a_group_can_be_selected_without_those_that_contain_its_text(self):
@@ -141,13 +144,6 @@ class BillingRun(OneNode):
         for text, keys in [("timeout", "ab"), ("reason=timeout", "a"), ("trace<U+000A>line #", "c")]:
             listed = self.lines("dead list invoices/billing --match", text)
             self.assertEqual("".join(letter["dedup_key"] for letter in listed), keys)
-
-    def test_only_a_topic_that_uses_fair_lists_it_since_earlier_commands_fail_at_it(self):
-        self.fill(["RE-1"])
-        self.assertNotIn("fair", self.ask("topic show invoices --json").stdout)
-        self.ask("topic set invoices fair=on")
-        self.ask("channel set invoices/billing fair=off")
-        self.assertRegex(self.ask("topic export invoices").stdout, '(?s)fair = "on".*billing.*fair = "off"')
 
     def test_fair_without_order_gets_advice(self):
         self.assertIn("does nothing", self.ask("channel set invoices/billing fair=on").stderr)

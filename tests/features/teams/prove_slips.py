@@ -134,7 +134,7 @@ class StaleMajority(InvoicesTest):
         remove = f"node remove {self.witness_id} --yes"
         self.assertIn("stop the node first", self.ask(remove, node=asked, code=1).stderr)
         self.assertIn("is stopped", self.ask("topic delete invoices --yes", node=asked, code=1).stderr)
-        backup = self.ask("backup --to backups --json", node=asked, code=None)
+        backup = self.ask("backup --to backups --json", node=asked, code=3)
         self.assertEqual(json.loads(backup.stdout)["incomplete_topics"], ["invoices"], backup)
         self.stop(self.witness)
         self.until_equal(lambda: self.ask(remove, node=asked, code=None).returncode, 0)

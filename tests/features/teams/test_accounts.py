@@ -95,7 +95,7 @@ class Accounts(NodesTest):
                 ("peek {}", "read"),
                 ("dead list {} work", "read"),
                 ("dead redrive {} work --yes", "operate"),
-                ("tail {} --channel work -n 2", r"\w+"),
+                ("tail {} --channel work -n 2 --consume", r"\w+"),
                 ("apply own.toml", r"\w+"),
                 ("topic set {} keep=1h", "operate"),
                 ("channel empty {} work --yes", "operate"),

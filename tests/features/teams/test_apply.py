@@ -62,14 +62,18 @@ class Apply(NodesTest):
         self.assertEqual(self.export(), EXPORTED)
         self.assertTrue(self.rows(f"pub invoices '{body('kept')}'")[0]["duplicate"])
 
-    def test_a_protected_topic_gets_a_new_channel_with_settings_and_no_change_of_it(self):
+    def test_a_protected_topic_gets_a_new_channel_and_more_attempts_but_not_fewer(self):
         self.start_alone("")
         self.apply(TOPICS)
         added = f'{TOPICS}\n[topics."orders.eu".channels.mailing]\nmax_attempts = 5\n'
         self.apply(added)
         self.apply(added, "--check")
-        self.assertIn("protected", self.apply(added.replace("= 5", "= 6"), code=2).stderr)
+        refusal = self.apply(added.replace("= 5", "= 4"), code=2).stderr
+        self.assertRegex(refusal, r"topics\.toml:7: .*protected.*max_attempts of mailing")
         self.apply(added, "--check")
+        raised = added.replace("= 5", '= 6\nrate = "10/s"')
+        self.apply(raised)
+        self.apply(raised, "--check")
 
     def test_one_of_the_two_settings_of_order_gets_advice(self):
         self.start_alone("")

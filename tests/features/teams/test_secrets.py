@@ -111,7 +111,7 @@ class Secrets(NodesTest):
                 self.roll(load, "")
             self.roll(load, KEY, empty=True)
         self.assert_backup_hides_and_restores(KEY)
-        self.assertIn(body("0-0"), self.ask(f"tail invoices --channel unread -n {sum(load.acknowledged)}").stdout)
+        self.assertIn(body("0-0"), self.ask(f"tail invoices unread --consume -n {sum(load.acknowledged)}").stdout)
 
     def test_differently_keyed_and_plain_nodes_have_equal_digests_and_one_backup(self):
         self.start_cluster("", own=(KEY, NEW_KEY, ""))
@@ -167,7 +167,7 @@ class Secrets(NodesTest):
             self.assertEqual(self.readable(data), readable)
             self.start_alone(flags, data)
             self.assertTrue(self.is_duplicate("first"))
-            self.assertEqual(self.ask("tail invoices --channel billing -n 1").stdout.strip(), body("first"))
+            self.assertEqual(self.ask("tail invoices billing --consume -n 1").stdout.strip(), body("first"))
             self.stop(0)
 
         self.nsquorum(f"verify encrypted {KEY}")
