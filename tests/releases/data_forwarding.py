@@ -119,7 +119,9 @@ def record(programs: Programs, case: Case, folder: Path) -> Forwarding:
     for body in (b"first", b"refused"):
         post(host, f"/pub?topic={KEYED}&dedup_key=k1&order_key=a", body)
     wait_until_forwarded(host, dead_letters=1)
-    host.end()
+    # The dead letter is a backlog, and releases differ in their exit code for that.
+    (process,) = host.processes
+    check(process.stop() in (0, 3), f"the host exits with {process.returncode}")
 
     host = start_host(programs, case, folder, outage_port)
     requests = intercept(host, outage_port)

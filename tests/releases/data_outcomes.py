@@ -66,8 +66,8 @@ def endings(nodes: Nodes, topic: str) -> dict[str, object]:
     """The outcomes that `peek --outcomes` lists. They come from the channels' states, and not from the log."""
     found: dict[str, object] = {}
     for channel in ("c", *ENDED_CHANNELS):
-        command = ["peek", topic, channel, "--outcomes", "--count", str(len(LAST_ATTEMPT)), *nodes.server_flags]
-        *messages, _totals = nodes.programs.json_lines(*command)
+        listed = nodes.programs.json_lines("peek", topic, channel, "--outcomes", *nodes.server_flags)
+        messages = listed[:-1][: len(LAST_ATTEMPT)]  # the last line has the totals
         found |= {f"{channel} {int(message['id'], 16)}": message.get("outcome") for message in messages}
     return found
 

@@ -55,7 +55,8 @@ def accounts(survey: Survey) -> None:
         survey.routes(f"as {account}", HTTP, survey_routes.GUARDED, token)
     survey.tcp_answer("AUTH with an unknown token", Connection(TCP), "AUTH", b"none")
     survey.exit_code("status without a token", "status", "--server", f"127.0.0.1:{HTTP}")
-    # `doctor` has this check only after the node has measured again.
+    # `doctor` has these checks only after the node has measured again.
     operator_token = tokens["operator"]
     wait_for("the advice account_refused", lambda: b"account_refused" in get(HTTP, "/cluster/status", operator_token))
+    wait_for("producer_refused", lambda: b"producer_refused" in get(HTTP, "/cluster/status", operator_token))
     doctor(survey)

@@ -16,8 +16,10 @@ AT_HOST = ["--server", f"127.0.0.1:{HOST_HTTP}"]
 FORWARD = ["--forward-to", f"http://127.0.0.1:{HTTP}"]
 COMMANDS = """
     key release m --id 0000000000000001 --yes, key release m --id 0000000000000001 --force --yes,
-    topic set m order_key=json:/key, find m a1, tail m web -n 1, backup --to saved,
-    restore --from saved --topic m, restore --from saved --topic none,
+    topic set m order_key=json:/key, find m a1
+"""
+RESTORING = """
+    backup --to saved, restore --from saved --topic m, restore --from saved --topic none,
     restore --from saved --topic m --as copy --dry-run, restore --from saved --topic m --as copy
 """
 
@@ -42,6 +44,9 @@ def moving(survey: Survey) -> None:
     wait_for("the problem key_faults", lambda: b'"key_faults"' in get(HTTP, "/api/v1/problems"))
     survey.add("problem key_faults is reported")
     survey.json_commands(COMMANDS, *AT_SERVER)
+    printed = survey.tail("tail m web -n 1", "m", "web", "-n", "1", "--json", *AT_SERVER)
+    survey.json_fields("admin tail m web -n 1 --json", json.loads(printed))
+    survey.json_commands(RESTORING, *AT_SERVER)
     survey.routes("admin moving", HTTP, survey_routes.MOVING_ADMIN)
     survey.metrics(HTTP)
 

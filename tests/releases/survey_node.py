@@ -38,7 +38,7 @@ def tcp_limits(survey: Survey) -> None:
 
 def client_commands(survey: Survey, server_pid: int) -> None:
     survey.exit_code("pub", "pub", "cli", "hello", *AT_TCP)
-    printed = survey.exit_code("tail -n 1", "tail", "cli", "--channel", "c", "-n", "1", *AT_TCP)
+    printed = survey.tail("tail -n 1", "cli", "--channel", "c", "-n", "1", *AT_TCP)
     survey.add(f"text tail prints {printed!r}")
     survey.add("text status begins with " + survey.exit_code("status", "status", *AT_HTTP)[:2])
     short = ["--seconds", "0.3", "--warm-up", "0", "--raw-seconds", "0.05", "--drain-messages", "100", "--size", "16"]
@@ -135,7 +135,7 @@ def default_ports(survey: Survey) -> None:
         (survey.directory / name).mkdir()
         server = survey.serve(http_port, name, *words, *(LOW_WATERMARKS if words else []), cwd=survey.directory / name)
         survey.facts |= {f"default-port {command} listens on {port}" for port in listening_ports()}
-        for client in ("pub t x", "tail t --channel c -n 1", "status") if words else ():
+        for client in ("pub t x", "tail t -n 1", "status") if words else ():
             if survey.run("nsquorum", *client.split()).returncode == 0:
                 survey.add(f"default-port {client.split()[0]} finds a node without flags")
         server.terminate()
