@@ -51,6 +51,8 @@ pub enum ErrorCode {
     ChannelNotFound,
     /// There is no such message, or not in the state that the request needs.
     MessageNotFound,
+    /// The cluster's feature level is too low for it.
+    UpgradeNotFinished,
     /// The topic has `protect=on`.
     Protected,
     /// A key rule would change while messages have keys of the old one.
@@ -184,7 +186,8 @@ impl ErrorCode {
             | Self::BodyHasDtd
             | Self::BodyTooDeep => 400,
             Self::TopicNotFound | Self::ChannelNotFound | Self::MessageNotFound | Self::UploadNotFound => 404,
-            Self::Protected
+            Self::UpgradeNotFinished
+            | Self::Protected
             | Self::KeysInUse
             | Self::DeadLetterChannel
             | Self::DeadLetterNameUnusable

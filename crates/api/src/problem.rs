@@ -76,8 +76,6 @@ pub enum ProblemCode {
     KeysFull,
     /// Messages were dropped under `dedup_conflict=ignore`.
     IgnoredConflicts,
-    /// Clients may have given up on messages.
-    LateFinishes,
     /// The flags or the directory of the node that answers need attention.
     NodeSetup,
     /// A member could found a cluster alone. This is advice, and changes no exit code.
@@ -136,8 +134,6 @@ pub enum ProblemCode {
     WasForwarding,
     /// Two clusters of one origin run.
     SecondCluster,
-    /// A channel has given-up messages that can be redriven.
-    GivenUp,
     /// Nodes run with `--hold-feature-level`.
     LevelHeld,
     /// A node runs with `--unpin`.

@@ -72,7 +72,6 @@ pub use statistics::figures::{
     ChannelFigures, FigureBoard, ForwardingFailure, Holder, Incident, KeyFaultFigures, Oldest, Posts, TopicFigures,
 };
 pub use statistics::latency::{LatencyPercentile, LatencySettings, LatencySummary, Quantile};
-pub use statistics::suspect_finishes::SuspectChannel;
 
 #[cfg(any(test, fuzzing))]
 pub use wire::hostile;

@@ -87,7 +87,6 @@ impl Snapshot {
         };
         findings.extend(self.hosts_without_copies());
         findings.extend(self.use_checks());
-        findings.extend(self.client_limits());
         findings.extend(self.status_checks());
         findings.push(self.tokens_check());
         findings
@@ -137,39 +136,12 @@ impl Snapshot {
         (!names.is_empty()).then(|| advice("forward_keep", false, value, "set", KEEP_FIX))
     }
 
-    fn client_limits(&self) -> Option<Finding> {
-        let mut names = Vec::new();
-        for row in &self.topics {
-            let channels = self
-                .figures(&row.topic)
-                .into_iter()
-                .flat_map(|figures| &figures.channels);
-            for channel in channels.filter(|channel| channel.may_be_given_up) {
-                names.push(format!("{}/{}", row.topic, channel.name));
-            }
-        }
-        if names.is_empty() {
-            return None;
-        }
-        let value = format!("go-nsq or pynsq without max_attempts on {}", listed(&names));
-        let fix = "By default they drop a message after five attempts. Run `nsquorum channel set TOPIC CHANNEL \
-                   max_attempts=5 retry=10s,1m,1h`, which keeps it as a dead letter.";
-        Some(advice(
-            "client_attempts",
-            false,
-            value,
-            "max_attempts on their channels",
-            fix,
-        ))
-    }
-
     /// The problems and the advice of the status, except for those that have a check of their own.
     fn status_checks(&self) -> impl Iterator<Item = Finding> {
         let findings = self.problems.iter().chain(&self.advice).filter_map(|found| {
             let limit = match found.code {
                 ProblemCode::NoConsumer
                 | ProblemCode::NoChannel
-                | ProblemCode::LateFinishes
                 | ProblemCode::NextStartFails
                 | ProblemCode::SoleSeed => return None,
                 ProblemCode::NodeSick => "disks and links that get work done",
@@ -375,12 +347,6 @@ impl Snapshot {
     }
 
     fn use_checks(&self) -> Vec<Finding> {
-        let suspects: Vec<String> = self
-            .sources
-            .suspects
-            .iter()
-            .map(|suspect| format!("{}/{}", suspect.topic, suspect.channel))
-            .collect();
         let unread = self
             .problems
             .iter()
@@ -405,13 +371,6 @@ impl Snapshot {
                 self.state().to_string(),
                 "ok",
                 "`nsquorum status` says what is missing.",
-            ),
-            none_of(
-                "late_finishes",
-                Level::Warning,
-                &suspects,
-                "no FIN at a sixth delivery",
-                "Set max_attempts, so that failed messages are kept.",
             ),
             none_of(
                 "unread",

@@ -25,3 +25,5 @@ pub(crate) const LEVEL_14: FeatureLevel = FeatureLevel::new(14);
 pub(crate) const LEVEL_15: FeatureLevel = FeatureLevel::new(15);
 /// The event `Leases`; the setting `fair`; the delay of a message that is written again; version 11 of the state.
 pub(crate) const LEVEL_16: FeatureLevel = FeatureLevel::new(16);
+/// The setting `given_up`; version 12 of the state.
+pub(crate) const LEVEL_17: FeatureLevel = FeatureLevel::new(17);

@@ -42,7 +42,7 @@ pub use batch::{
 };
 pub use channel::dead_letters::{DeadLetters, Death};
 pub use channel::ending::Ending;
-pub use channel::given_up::{GIVEN_UP_AGE_MAX, GIVEN_UP_MAX, GivenUp, GivenUpMessage};
+pub use channel::given_up::{GIVEN_UP_MAX, GivenUp, GivenUpMessage};
 pub use channel::{CLIENTS_ATTEMPTS_MAX, Channel, Exception, SuspectFinishes};
 pub use format::FormatError;
 pub use forwarding::copies::{Acknowledgement, Copies, CopyLimits, Taker};

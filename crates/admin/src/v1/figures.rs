@@ -209,8 +209,6 @@ impl Admin {
         }
         let detail = TopicDetail {
             erased_within_seconds: erased_within.map(|time| time.as_secs()),
-            given_up_erased_within_seconds: erased_within
-                .map(|time| (time + nsquorum_topic::GIVEN_UP_AGE_MAX).as_secs()),
             topic: row.clone(),
             kept_seconds: effective.span().map(|span| span.as_secs()),
             dedup_window_seconds: effective.dedup_key().map(|_| effective.dedup_window().as_secs()),

@@ -115,7 +115,7 @@ pub struct Action {
     /// Lets a seek bring cancelled and discarded messages back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub with_withdrawn: bool,
-    /// Lets a redrive or a discard act on the given-up messages, instead of the dead letters.
+    /// Lets a redrive or a discard act only on the dead letters that a client has given up.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub given_up: bool,
     /// Lets adopted hosts resend what the other cluster has taken.

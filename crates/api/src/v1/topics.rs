@@ -253,9 +253,6 @@ pub struct TopicDetail {
     /// With `--erase-within` on all members: how long they have a message at most after all channels have finished it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased_within_seconds: Option<u64>,
-    /// With `--erase-within` on all members: how long they have a message at most after a client has given it up.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub given_up_erased_within_seconds: Option<u64>,
     /// What holds for each channel.
     pub channel_settings: std::collections::BTreeMap<String, SettingValues>,
     /// At most 200 of its channels, the oldest message first, with trends.

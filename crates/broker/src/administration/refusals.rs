@@ -1,7 +1,8 @@
 //! What administrators are told when a change is refused.
 
 use nsquorum_api::{Error, ErrorCode, Id};
-use nsquorum_topic::{MessageIds, Refusal, TopicState};
+use nsquorum_ids::FeatureLevel;
+use nsquorum_topic::{MessageIds, Refusal, SetUp, TopicState};
 
 pub(crate) fn explained(why: &Refusal, ids: &MessageIds) -> Error {
     let (code, advice) = match why {
@@ -47,6 +48,20 @@ pub(crate) fn check_unprotected(state: &TopicState) -> Result<(), Error> {
     match state.settings().is_protected() {
         true => Err(ErrorCode::Protected.because("the topic is protected: set protect=off first, by itself")),
         false => Ok(()),
+    }
+}
+
+/// Nodes of the previous release could not apply a setting of a later level.
+pub(crate) fn check_level(set_up: &SetUp, level: FeatureLevel) -> Result<(), Error> {
+    let of_channels = set_up.channels.iter().flat_map(|channel| &channel.changes);
+    let mut settings = set_up.changes.iter().chain(of_channels);
+    match settings.find(|setting| setting.feature_level() > level) {
+        Some(setting) => Err(ErrorCode::UpgradeNotFinished.because(format!(
+            "{} needs feature level {}: upgrade all nodes, and restart them without --hold-feature-level",
+            setting.name(),
+            setting.feature_level()
+        ))),
+        None => Ok(()),
     }
 }
 

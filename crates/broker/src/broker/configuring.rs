@@ -43,6 +43,11 @@ impl Broker {
             result => return result,
         }
         // First, so that a mistake creates no topic.
+        let metadata = self
+            .cluster()
+            .metadata()
+            .ok_or_else(|| unavailable("this node is starting"))?;
+        crate::administration::refusals::check_level(&set_up, metadata.feature_level())?;
         self.check_first_set_up(&set_up)?;
         options.as_of.unwrap_or_default().check_subject(&Bound::default())?;
         let mut new_channels = Vec::new();

@@ -32,27 +32,16 @@ pub struct ClientDescription {
 /// The bytes of a `client_id` that a leader gets, and a dead letter keeps.
 const NAME_BYTES_MAX: usize = 64;
 
-/// In the user agents of the libraries that finish a message at its sixth delivery, unless they are told otherwise.
-const LIBRARIES_WITH_LIMIT: [&str; 2] = ["go-nsq/", "pynsq/"];
-
 impl ClientDescription {
     /// The beginning of its `client_id`.
     pub(crate) fn name(&self) -> &str {
         &self.client_id[..self.client_id.floor_char_boundary(NAME_BYTES_MAX)]
     }
 
-    /// Its library, if that gives messages up by default.
-    pub(crate) fn library_with_limit(&self) -> Option<&'static str> {
-        LIBRARIES_WITH_LIMIT
-            .into_iter()
-            .find(|library| self.user_agent.contains(library))
-    }
-
     /// What a leader on another node has to know.
     pub(crate) fn for_leader(&self) -> Self {
         Self {
             client_id: self.name().to_owned(),
-            user_agent: self.library_with_limit().unwrap_or_default().to_owned(),
             sample_rate: self.sample_rate,
             is_poll: self.is_poll,
             may_not_create: self.may_not_create,

@@ -91,6 +91,7 @@ impl Outages {
             }
             PublishError::DiskFull
             | PublishError::TooManyDeferred
+            | PublishError::TooManyGivenUp
             | PublishError::TopicFull
             | PublishError::Restoring
             | PublishError::Stopped

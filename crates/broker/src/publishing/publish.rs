@@ -28,6 +28,9 @@ pub enum PublishError {
     /// The topic, or all topics of the node together, have as many deferred messages as they may; nothing was stored.
     #[error("too many deferred messages")]
     TooManyDeferred,
+    /// The topic cannot remember more given-up messages; nothing was stored.
+    #[error("too many given-up messages: redrive or discard the topic's dead letters")]
+    TooManyGivenUp,
     /// The messages were for one channel, and the topic has no such channel; nothing was stored.
     #[error("the channel does not exist")]
     ChannelNotFound,

@@ -116,12 +116,9 @@ pub struct ChannelFigures {
     pub is_limited: bool,
     /// Kept messages that a seek would skip.
     pub withdrawn: u64,
-    /// Given-up messages that can be redriven, if there are any.
+    /// How many of the dead letters were given up by a client, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub given_up: Option<u64>,
-    /// Whether a consumer's library gives messages up by default, and the channel lets it.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub may_be_given_up: bool,
     /// Whether too many messages wait behind their keys for reading to go on.
     pub is_full: bool,
     /// Consumers on all nodes.

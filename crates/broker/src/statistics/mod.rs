@@ -4,4 +4,3 @@ pub(crate) mod figures;
 pub(crate) mod idle_stats;
 pub(crate) mod latency;
 pub(crate) mod stats;
-pub(crate) mod suspect_finishes;

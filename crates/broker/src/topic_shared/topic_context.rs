@@ -49,7 +49,7 @@ pub(crate) struct LeaderLimits {
     pub(crate) retain_look_every: Duration,
     /// `--erase-within`.
     pub(crate) erase_within: Option<Duration>,
-    /// Log that only given-up messages need.
+    /// What the numbers of given-up messages take in the encoded state; beyond it the topic refuses publishes.
     pub(crate) given_up_bytes_max: u64,
     /// Deliveries of one channel before other work comes next.
     pub(crate) burst_max: usize,
@@ -75,7 +75,7 @@ impl Default for LeaderLimits {
             retain_bytes_min: 32 << 20,
             retain_look_every: Duration::from_secs(1),
             erase_within: None,
-            given_up_bytes_max: 256 << 20,
+            given_up_bytes_max: 32 << 20,
             burst_max: 1024,
             ephemeral_depth_max: 10_000,
             channels_max: 10_000,
@@ -148,8 +148,8 @@ pub(crate) struct TopicContext {
     pub(crate) next: NextNumbers,
     /// Whether no other node has the log at the moment, as last looked at.
     pub(crate) is_only_replica: bool,
-    /// Whether a majority has confirmed the leadership, as last looked at. If not, nothing is delivered, because another
-    /// node may lead.
+    /// Whether a majority has confirmed the leadership, as last looked at. If not, nothing is delivered, because
+    /// another node may lead.
     pub(crate) is_confirmed: bool,
     /// Whether it is this node's `--audit-topic`, as last looked at.
     pub(crate) is_audit: bool,

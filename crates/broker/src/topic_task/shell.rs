@@ -435,6 +435,7 @@ impl TopicTask {
             let metadata = Arc::clone(&self.cluster.metadata().borrow());
             roles.set_message_ids(metadata.ids.message_ids(&self.name));
             roles.set_gaps(metadata.ids.gaps_of(&self.name));
+            roles.set_feature_level(metadata.feature_level());
             roles.set_first_set_up(metadata.first_set_up(&self.name, self.group).cloned());
         }
         let has_many =

@@ -168,7 +168,8 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
 }
 
 /// Errors that carry nothing, and how they travel.
-const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 26] = [
+const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 27] = [
+    (PublishError::TooManyGivenUp, messages::PublishResult::TooManyGivenUp),
     (PublishError::Shed, messages::PublishResult::Shed),
     (PublishError::Restoring, messages::PublishResult::Restoring),
     (PublishError::Stopped, messages::PublishResult::Stopped),

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nsquorum_ids::GroupId;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, ChannelIncarnation, Effect, SuspectFinishes, TopicState};
+use nsquorum_topic::{Channel, ChannelIncarnation, Effect, TopicState};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -35,28 +35,17 @@ struct Shown {
     channels: BTreeMap<ChannelIncarnation, ChannelName>,
     /// The names, unless they have changed since they were last asked for.
     names: Option<Arc<[ChannelName]>>,
-    /// Only channels that have any.
-    suspect_finishes: BTreeMap<ChannelIncarnation, SuspectFinishes>,
 }
 
 impl Shown {
     fn add(&mut self, channel: &Channel) {
         self.names = None;
         self.channels.insert(channel.incarnation(), channel.name().clone());
-        self.show_suspect_finishes(channel);
     }
 
     fn remove(&mut self, channel: ChannelIncarnation) {
         self.names = None;
         self.channels.remove(&channel);
-        self.suspect_finishes.remove(&channel);
-    }
-
-    fn show_suspect_finishes(&mut self, channel: &Channel) {
-        if channel.suspect_finishes().count > 0 {
-            self.suspect_finishes
-                .insert(channel.incarnation(), channel.suspect_finishes());
-        }
     }
 }
 
@@ -68,18 +57,6 @@ impl ChannelNames {
             return Arc::default();
         };
         Arc::clone(names.get_or_insert_with(|| channels.values().cloned().collect()))
-    }
-
-    /// Those on which messages were finished at their sixth delivery or later.
-    pub fn suspect_finishes(&self, group: GroupId) -> Vec<(ChannelName, SuspectFinishes)> {
-        let groups = self.0.groups.lock();
-        let Some(shown) = groups.get(&group) else {
-            return Vec::new();
-        };
-        let suspect = shown.suspect_finishes.iter();
-        suspect
-            .filter_map(|(channel, suspect)| Some((shown.channels.get(channel)?.clone(), *suspect)))
-            .collect()
     }
 
     /// How many channels all groups have.
@@ -173,15 +150,6 @@ impl ShownChannels {
                     self.names.change(self.group, |shown| *shown = Shown::default());
                     has_changed = true;
                 }
-                Effect::Finished { channel, .. } => {
-                    let finished = state
-                        .channel(*channel)
-                        .filter(|found| found.suspect_finishes().count > 0);
-                    if let Some(finished) = finished {
-                        self.names
-                            .change(self.group, |shown| shown.show_suspect_finishes(finished));
-                    }
-                }
                 _ => {}
             }
         }
@@ -248,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn suspect_finishes_are_shown_and_wake_nobody_who_waits_for_channels() {
+    fn a_finish_wakes_nobody_who_waits_for_channels() {
         let names = ChannelNames::default();
         let mut shown = ShownChannels::new(GROUP, names.clone());
         let mut state = TopicState::new(Seq::new(0));
@@ -262,41 +230,25 @@ mod tests {
             &[create("ledger"), create("archive")],
             &[message],
         );
-        assert_eq!((names.of(GROUP).len(), names.suspect_finishes(GROUP)), (2, Vec::new()));
+        assert_eq!(names.of(GROUP).len(), 2);
 
         let mut changes = names.changes();
         changes.mark_unchanged();
-        let requeue = Event::Requeue {
-            channel: LEDGER,
-            seq: Seq::new(1),
-            attempts: Attempts::new(5),
-            not_before: None,
-            cause: RequeueCause::Requeue,
-            consumer: Box::default(),
-        };
         let finish = Event::Finish {
             channel: LEDGER,
             ranges: SeqRange::new(Seq::new(1), Seq::new(1)).into_iter().collect(),
         };
-        apply(&mut shown, &mut state, &[requeue, finish], &[]);
-        let suspect = SuspectFinishes {
-            count: 1,
-            last: LogTime::new(7),
-        };
-        assert_eq!(
-            names.suspect_finishes(GROUP),
-            [("ledger".parse().expect("a name"), suspect)]
-        );
+        apply(&mut shown, &mut state, &[finish], &[]);
         assert!(!changes.has_changed().expect("its sender is there"));
 
         // As after a restart.
-        let before = (names.of(GROUP), names.suspect_finishes(GROUP));
+        let before = names.of(GROUP);
         shown.start_over(&state);
-        assert_eq!((names.of(GROUP), names.suspect_finishes(GROUP)), before);
+        assert_eq!(names.of(GROUP), before);
         assert_eq!(names.count(), 2);
 
         apply(&mut shown, &mut state, &[Event::DeleteChannel { channel: LEDGER }], &[]);
-        assert_eq!((names.of(GROUP).len(), names.suspect_finishes(GROUP)), (1, Vec::new()));
+        assert_eq!(names.of(GROUP).len(), 1);
         apply(&mut shown, &mut state, &[Event::DeleteTopic], &[]);
         assert!(names.of(GROUP).is_empty());
         assert_eq!(names.count(), 0);

@@ -107,10 +107,7 @@ fn progress(context: &Context<'_>, channel: &Channel) -> Block {
         ),
         ("Retrying", count(channel.retrying) + retries),
         ("Parked", count(channel.parked)),
-        (
-            "Given up",
-            count(channel.given_up) + super::given_up::actions(context, channel),
-        ),
+        ("Given up", count(channel.given_up)),
         ("Withdrawn", count(channel.withdrawn)),
         ("In sync", parts::in_sync(channel.in_sync, channel.replicas)),
     ];

@@ -12,7 +12,7 @@ use nsquorum_api::{Message, StateFilter};
 use nsquorum_display::{counted, number, shell_word};
 
 use super::parts::{self, channel_href, channel_name, count, message_id, row_class};
-use super::{audit, channels, given_up, message, messages};
+use super::{audit, channels, message, messages};
 use crate::context::{Context, href};
 use crate::letters::{self, FILTER, cause};
 use crate::widgets::block::{Block, View};
@@ -66,10 +66,9 @@ pub(super) async fn channel_list(context: &Context<'_>) -> Result<View, Failure>
     let list = list.await?;
     let pager = parts::pager(context, counted(list.total, "channel"), "after", list.next);
     let card = Block::untitled(vec![channel_table(context, &list.items), pager]);
-    let lead = "Messages that have used up their attempts. They stay until they are redriven or discarded.";
-    let mut cards = vec![card];
-    cards.extend(given_up::card(context).await);
-    Ok(View::new("Dead letters", text(lead), cards))
+    let lead = "Messages that have used up their attempts, or that a client has given up. They stay until they are \
+                redriven or discarded.";
+    Ok(View::new("Dead letters", text(lead), vec![card]))
 }
 
 pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {

@@ -6,7 +6,6 @@ mod channel;
 mod channels;
 mod clients;
 mod dead;
-mod given_up;
 mod history;
 mod hosts;
 mod message;

@@ -202,7 +202,6 @@ pub(super) fn problems(context: &Context<'_>, problems: &[Problem], last: Option
                 "Open message",
             ),
             (Some(topic), None) => (topic_href(topic, ""), "Open topic"),
-            _ if problem.code == ProblemCode::LateFinishes => (href("dead", &[]), "Review"),
             _ => (href("nodes", &[]), "Open nodes"),
         };
         let is_here = target.0 == context.query.with("range", "");

@@ -26,9 +26,6 @@ use nsquorum_topic::{KeyError, LogTime, NewMessage};
 use super::bodies::ArrivedBody;
 use super::{HttpFrontend, HttpResult, query, refusal};
 
-/// Says that an earlier attempt of this same publish may have been stored.
-const REPEAT_HEADER: &str = "x-nsq-repeat";
-
 impl HttpFrontend {
     pub(super) async fn publish_one(&self, request: &mut Request) -> HttpResult {
         let arguments = query(request);
@@ -313,11 +310,13 @@ impl HttpFrontend {
         let clock = &self.broker.environment().clock;
         let received = clock.now();
         let result = tokio::time::timeout(self.config.publish_timeout, ticket.receipt()).await;
+        let is_repeat = request
+            .headers()
+            .get(nsquorum_api::REPEAT_HEADER)
+            .is_some_and(|value| value == "true");
         let result = match result.unwrap_or(Err(PublishError::TimedOut)) {
             // The message in flight is this producer's own, whose answer was lost.
-            Err(PublishError::DuplicateInFlight(id)) if request.headers().contains_key(REPEAT_HEADER) => {
-                Ok(Receipt::Checked { id, duplicates: 1 })
-            }
+            Err(PublishError::DuplicateInFlight(id)) if is_repeat => Ok(Receipt::Checked { id, duplicates: 1 }),
             result => result,
         };
         match result {
@@ -389,6 +388,7 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
         PublishError::Restoring => "RESTORING",
         PublishError::Stopped => "TOPIC_STOPPED",
         PublishError::TooManyDeferred => "TOO_MANY_DEFERRED",
+        PublishError::TooManyGivenUp => "TOO_MANY_GIVEN_UP",
         PublishError::DuplicateInFlight(_) => "DUPLICATE_IN_FLIGHT",
         PublishError::TimedOut | PublishError::Shed => return Err(HttpError::TIMED_OUT),
         PublishError::Quarantined => "QUARANTINED",

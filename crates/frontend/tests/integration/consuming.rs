@@ -266,7 +266,7 @@ async fn there_is_no_greatest_number_of_attempts() {
 }
 
 #[tokio::test]
-async fn who_finishes_a_message_at_its_sixth_delivery_may_have_given_up_and_the_status_warns_of_it() {
+async fn who_finishes_a_message_at_its_sixth_delivery_leaves_a_dead_letter_of_which_the_status_warns() {
     let node = TestNode::start().await;
     let mut consumer = Client::subscribed(&node, "c", 1).await;
     let mut producer = Client::open(&node).await;
@@ -295,7 +295,7 @@ async fn who_finishes_a_message_at_its_sixth_delivery_may_have_given_up_and_the_
     .await;
     assert_eq!(status["state"], "ok", "everything works");
     let problem = status["problems"][0].as_str().expect("a sentence");
-    assert!(problem.contains("c of topic t (1 so far)"), "{problem}");
+    assert!(problem.contains("c of topic t has dead letters (1)"), "{problem}");
 }
 
 #[tokio::test]

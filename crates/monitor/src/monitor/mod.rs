@@ -276,7 +276,6 @@ impl Monitor {
                 lost_topics: metadata.lost_topics().iter().cloned().collect(),
                 health: shared.broker.health(),
                 table,
-                suspects: shared.broker.cluster().suspect_channels(),
                 hosts: this.known_hosts(),
                 host_warnings: shared.broker.host_warnings(),
                 rival,

@@ -20,11 +20,11 @@ pub(crate) use forwarding::{of_hosts, of_rival, of_this_host, was_forwarding};
 pub(crate) use health::{blocked_topics, groups_that_need_full_nodes, of_health, slow_disks};
 pub(crate) use pins::{unpinning_nodes, weaker_nodes};
 pub(crate) use placement::{of_drains, placement_advice};
-pub(crate) use queues::{of_refusals, of_suspect_finishes, of_topic};
+pub(crate) use queues::{of_refusals, of_topic};
 pub(crate) use restores::{drill, lost_topics};
 pub(crate) use set_up::{access_advice, of_set_up};
 pub(crate) use shared_limits::near_limits;
-pub(crate) use slips::{deleted_files, given_up, joined_key_rule, refused_accounts, second_cluster};
+pub(crate) use slips::{deleted_files, joined_key_rule, refused_accounts, second_cluster};
 pub(crate) use timeouts::{of_timeouts, timeouts_by_topic};
 pub(crate) use upgrade::{add_rollout_advice, held_level};
 

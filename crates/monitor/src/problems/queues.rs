@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use nsquorum_api::v1::{Channel, ChannelState};
 use nsquorum_api::{Problem, ProblemCode as Code, Severity, Subject, Timestamp};
-use nsquorum_broker::{ChannelFigures, Incident, RefusedPublishes, SuspectChannel, TopicFigures};
+use nsquorum_broker::{ChannelFigures, Incident, RefusedPublishes, TopicFigures};
 use nsquorum_display::{bytes, counted, duration, number, visible};
 
-use super::{listed, problem};
+use super::problem;
 use crate::rows::{Known, idle_since, judged_by, time_of};
 use crate::wire::Observed;
 
@@ -303,25 +303,4 @@ fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed
             warning(Code::Late, names, Some(since), text, format!("{wait}. {advice}"))
         }),
     }
-}
-
-/// A FIN does not say whether the message succeeded, so the warning does not either.
-pub(crate) fn of_suspect_finishes(channels: &[SuspectChannel]) -> Option<Problem> {
-    let named = channels.iter().map(|suspect| {
-        format!(
-            "{} of topic {} ({} so far)",
-            suspect.channel, suspect.topic, suspect.count
-        )
-    });
-    let (on, named) = (
-        counted(channels.len() as u64, "channel"),
-        listed(&named.collect::<Vec<_>>()),
-    );
-    let text = format!("messages were finished at their sixth delivery or later on {on}: {named}");
-    let SuspectChannel { topic, channel, .. } = channels.first()?;
-    let advice = format!(
-        "Either they succeeded then, or the client gave up, as go-nsq and pynsq do unless MaxAttempts or max_tries is \
-         0. `nsquorum dead list {topic} {channel} --given-up` shows those that can be redriven."
-    );
-    Some(problem(Code::LateFinishes, Severity::Warning, text, advice))
 }

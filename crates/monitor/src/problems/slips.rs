@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use nsquorum_api::Severity::Warning;
-use nsquorum_api::v1::Channel;
 use nsquorum_api::{Problem, ProblemCode, Subject};
-use nsquorum_display::{counted, visible};
+use nsquorum_display::visible;
 
 use super::cluster::{Naming, about};
 use super::problem;
@@ -45,18 +44,6 @@ pub(crate) fn joined_key_rule(known: &Known<'_>) -> Option<Problem> {
     let advice = "It is read as one path, so it may find no key. Put a comma between the parts.";
     let found = problem(ProblemCode::JoinedKeyRules, Warning, text, advice);
     Some(about_topic(known.name, found))
-}
-
-pub(crate) fn given_up(row: &Channel) -> Option<Problem> {
-    let Channel { topic, channel, .. } = row;
-    let messages = counted(row.given_up.filter(|count| *count > 0)?, "message");
-    let text = format!("consumers of {topic}/{channel} have probably given up {messages}");
-    let advice = format!(
-        "Such messages are kept for up to a week. `nsquorum dead list {topic} {channel} --given-up` shows them."
-    );
-    let mut found = about_topic(topic, problem(ProblemCode::GivenUp, Warning, text, advice));
-    found.subject.channel = Some(channel.clone());
-    Some(found)
 }
 
 pub(crate) fn deleted_files(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {

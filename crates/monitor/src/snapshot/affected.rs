@@ -68,13 +68,6 @@ impl Snapshot {
                 ));
             }
         }
-        for suspect in &self.sources.suspects {
-            all.insert(Affected::channel(
-                Code::LateFinishes,
-                suspect.topic.as_str(),
-                suspect.channel.as_str(),
-            ));
-        }
         let timed_out = timeouts_by_topic(status, table, *now).into_keys();
         for topic in timed_out.chain(groups_that_need_full_nodes(status)) {
             if self.topic(topic).is_ok() {

@@ -15,7 +15,7 @@ use nsquorum_access::Account;
 use nsquorum_api::cluster::node_name;
 use nsquorum_api::v1::{Channel, HostState, Node, NodeName, Topic, Totals};
 use nsquorum_api::{Problem, ProblemCode, Severity, State};
-use nsquorum_broker::{ClusterStatus, Health, HostWarnings, Pins, SuspectChannel};
+use nsquorum_broker::{ClusterStatus, Health, HostWarnings, Pins};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 
@@ -23,11 +23,10 @@ pub use self::affected::Affected;
 pub use self::nodes::why_forwarding_node_must_stay;
 use crate::hosts::KnownHost;
 use crate::problems::{
-    access_advice, add_rollout_advice, blocked_topics, deleted_files, drill, given_up, held_level, joined_key_rule,
-    line, lost_topics, near_limits, of_cluster, of_drains, of_erasing, of_health, of_hosts, of_refusals,
-    of_replacement, of_rival, of_set_up, of_suspect_finishes, of_this_host, of_timeouts, of_topic, placement_advice,
-    problem, refused_accounts, second_cluster, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding,
-    weaker_nodes,
+    access_advice, add_rollout_advice, blocked_topics, deleted_files, drill, held_level, joined_key_rule, line,
+    lost_topics, near_limits, of_cluster, of_drains, of_erasing, of_health, of_hosts, of_refusals, of_replacement,
+    of_rival, of_set_up, of_this_host, of_timeouts, of_topic, placement_advice, problem, refused_accounts,
+    second_cluster, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding, weaker_nodes,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -49,7 +48,6 @@ pub(crate) struct Sources {
     pub(crate) lost_topics: Vec<String>,
     pub(crate) health: Health,
     pub(crate) table: Table,
-    pub(crate) suspects: Vec<SuspectChannel>,
     pub(crate) hosts: Vec<KnownHost>,
     /// Empty unless this is a forwarding node.
     pub(crate) host_warnings: HostWarnings,
@@ -172,7 +170,6 @@ impl Snapshot {
             NodeName { name, .. } => name,
         };
         advice.truncate(2 * LISTED_MAX);
-        advice.extend(snapshot.channels.iter().filter_map(given_up).take(LISTED_MAX));
         advice.extend(lost_topics(&snapshot.sources.lost_topics, LISTED_MAX));
         advice.extend(snapshot.advice_on_nodes(&name));
         snapshot.problems = snapshot.problems_beside(of_queues, &name);
@@ -212,7 +209,6 @@ impl Snapshot {
         Arc::make_mut(&mut sources.status)
             .few_copies
             .retain(|few| team.sees(few.topic.as_str()));
-        sources.suspects.retain(|suspect| team.sees(suspect.topic.as_str()));
         for node in sources
             .table
             .nodes
@@ -267,7 +263,6 @@ impl Snapshot {
             status,
             health,
             table,
-            suspects,
             own_warnings,
             ..
         } = &self.sources;
@@ -297,7 +292,6 @@ impl Snapshot {
                 .into_iter()
                 .filter(is_seen),
         );
-        problems.extend(of_suspect_finishes(suspects));
         problems.extend(own_warnings.iter().map(|(text, advice)| {
             let text = format!("{} {text}", name(status.asked.node));
             problem(ProblemCode::NodeSetup, Severity::Warning, text, advice)

@@ -88,7 +88,6 @@ fn snapshot(status: ClusterStatus, table: Table, settings: Settings, seconds: u6
         lost_topics: Vec::new(),
         health: Health::Ok,
         table,
-        suspects: Vec::new(),
         hosts: Vec::new(),
         host_warnings: nsquorum_broker::HostWarnings::default(),
         rival: None,

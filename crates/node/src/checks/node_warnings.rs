@@ -12,7 +12,8 @@ pub(crate) fn of(args: &ServeArgs) -> impl Fn(&ClusterStatus) -> Vec<(String, St
         let mut warnings = Vec::new();
         if !names_peers && status.nodes.len() > 1 {
             warnings.push((
-                "has neither --join nor --cluster-seeds, so with an empty disk it would begin a cluster of its own"
+                "has neither --join nor --cluster-seeds, so with an empty disk it would begin a cluster of its own \
+                 if no member reached it"
                     .to_owned(),
                 "Add --join with the peer addresses of the others.".to_owned(),
             ));

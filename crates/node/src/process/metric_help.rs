@@ -77,7 +77,6 @@ const COUNTERS: &[(&str, &str)] = &[
     ("nsquorum_storage_reclaims_total", "Times that files were rewritten to free the space of finished messages."),
     ("nsquorum_retained_messages_total", "Old unfinished messages rewritten so that the log before them could go."),
     ("nsquorum_retained_bytes_total", "Bytes of old unfinished messages that were rewritten."),
-    ("nsquorum_given_up_forgotten_total", "Given-up messages forgotten for their number, age or size."),
     ("nsquorum_checkpoints_total", "Checkpoints taken."),
     ("nsquorum_checkpoint_bytes_total", "Bytes of checkpoints taken."),
     // Damage
@@ -137,7 +136,6 @@ const WATCHED: &[&str] = &[
     "nsquorum_log_lines_lost_total",
     "nsquorum_elections_won_total",
     "nsquorum_storage_stalls_total",
-    "nsquorum_given_up_forgotten_total",
 ];
 
 /// As [`WATCHED`], with a label and its values. Ports and publish results are registered where they are counted.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sd_notify::NotifyState;
 
-/// `TimeoutStopSec` of the package's unit: what a stop needs beside `--consumer-drain`.
+/// What a stop needs beside `--consumer-drain`.
 const STOP_TIME: Duration = Duration::from_secs(20);
 
 /// The start is over: the node serves, or it has done what it can do without other nodes. If the start lasted until

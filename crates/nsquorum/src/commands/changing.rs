@@ -122,7 +122,7 @@ impl Changing {
         self.act(self.agree(action, |_| true).await?).await
     }
 
-    /// Previews the action. If that shows a loss, it needs a person's word, and is bound to what the preview has shown.
+    /// Previews the action. If that shows a loss, it needs a person's word. Returns it bound to the preview.
     pub(super) async fn agree(&self, action: Action, is_loss: impl Fn(&Outcome) -> bool) -> anyhow::Result<Action> {
         if self.dry_run {
             return Ok(action);
@@ -132,17 +132,17 @@ impl Changing {
             Err(error) if is_unauthorized(&error) => return Ok(action),
             previewed => previewed?,
         };
-        if !is_loss(&outcome) {
-            return Ok(action);
+        if is_loss(&outcome) {
+            let name = outcome
+                .confirm
+                .as_ref()
+                .or(action.channel.as_ref())
+                .or(action.topic.as_ref());
+            self.confirm(&preview(&outcome), name.map_or("yes", String::as_str))
+                .await?;
         }
-        let name = outcome
-            .confirm
-            .as_ref()
-            .or(action.channel.as_ref())
-            .or(action.topic.as_ref());
-        self.confirm(&preview(&outcome), name.map_or("yes", String::as_str))
-            .await?;
-        let as_of = outcome.as_of;
+        // A client may create a missing topic meanwhile, which has nothing to lose.
+        let as_of = outcome.as_of.filter(|_| !outcome.details.created);
         Ok(Action { as_of, ..action })
     }
 

@@ -22,8 +22,7 @@ use super::{groups, views};
 pub(crate) struct DeadCommands {
     #[command(subcommand)]
     command: DeadCommand,
-    /// Act on the messages that a client has probably given up, instead of the dead letters. Those are the ones that it
-    /// finished at their sixth delivery or later, on a channel without max_attempts.
+    /// Only the dead letters that a client has given up: it has finished them at their sixth delivery or later.
     #[arg(long, global = true)]
     given_up: bool,
 }
@@ -227,8 +226,7 @@ async fn carry_out(change: Change, given_up: bool) -> anyhow::Result<()> {
         ..on_ids(on_all, &ids)
     };
     if kind == ActionKind::Discard && ids.is_empty() {
-        // An empty preview is bound too: a message may die right after it.
-        action = named.changing.agree(action, |_| true).await?;
+        action = named.changing.agree(action, |outcome| outcome.count != Some(0)).await?;
     }
     let released = if release_key { &ids[..] } else { &[] };
     check_release(&named.changing, &named.topic, released, Some(&named.channel)).await?;

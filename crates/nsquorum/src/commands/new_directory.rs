@@ -33,8 +33,8 @@ pub(super) fn make_room(path: &Path, bytes: u64, command: &str) -> anyhow::Resul
     };
     ensure!(
         unfinished,
-        "{} is not empty: a new cluster needs a missing or empty directory. If `{command}` was cut off there \
-         just before it said so, it is complete",
+        "{} is not empty: a new cluster needs a missing or empty directory. If `{command}` has run there, it has ended, \
+         even if it was cut off before it said so",
         path.display()
     );
     refuse_other_owner(path)?;

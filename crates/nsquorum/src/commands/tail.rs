@@ -197,27 +197,37 @@ struct Tail {
 impl Tail {
     /// Returns after the last message that was asked for, or when nobody reads the output any more.
     async fn print(&mut self, out: &mut impl Write) -> anyhow::Result<()> {
-        self.consumer = Some(match self.subscribe().await {
-            Err(refused) if refused.was_refused && !self.peek_at.addresses.is_empty() => {
+        let consumer = match self.subscribe().await {
+            Err(refused) if self.may_peek_after(&refused) => {
                 match self.has_no_channel().await {
-                    Ok(true) => complain("the topic has no channel: peeking, which consumes nothing"),
+                    Ok(true) => {}
                     Ok(false) => return Err(refused.into()),
                     Err(why) => anyhow::bail!("{refused}; peeking failed too: {why}"),
                 }
                 if !self.peek_until_channel(out).await? {
                     return Ok(());
                 }
-                complain("the topic has a channel now: going on with the messages published from now on");
                 self.subscribe_again().await?
             }
             subscribed => subscribed?,
-        });
+        };
+        self.consumer = Some(consumer);
         while let Some(lost) = self.print_until_lost(out).await? {
             self.consumer = None;
             complain(&format!("lost {}: {lost}", self.nodes.addresses[0]));
             // Its own turn comes last: it may take a while to start again.
             self.nodes.addresses.rotate_left(1);
-            self.consumer = Some(self.subscribe_again().await?);
+            let consumer = match self.subscribe().await {
+                Ok(consumer) => consumer,
+                Err(failed) => {
+                    let has_lost_channels = self.may_peek_after(&failed) && self.has_no_channel().await?;
+                    if has_lost_channels && !self.peek_until_channel(out).await? {
+                        return Ok(());
+                    }
+                    self.subscribe_again().await?
+                }
+            };
+            self.consumer = Some(consumer);
             complain(&format!("going on at {}", self.nodes.addresses[0]));
         }
         Ok(())
@@ -233,6 +243,10 @@ impl Tail {
         Ok(())
     }
 
+    fn may_peek_after(&self, failed: &Unreached) -> bool {
+        failed.was_refused && !self.peek_at.addresses.is_empty()
+    }
+
     async fn has_no_channel(&self) -> anyhow::Result<bool> {
         let settings: TopicSettings = parse(&ask(&self.peek_at, &self.topic, Read::Settings).await?)?;
         Ok(settings.channels.is_empty())
@@ -240,6 +254,7 @@ impl Tail {
 
     /// Returns whether there is more to print: what a channel has finished cannot be peeked at.
     async fn peek_until_channel(&mut self, out: &mut impl Write) -> anyhow::Result<bool> {
+        complain("the topic has no channel: peeking, which consumes nothing");
         let mut wanted = Peek {
             count: self.left,
             ..Peek::default()
@@ -256,6 +271,7 @@ impl Tail {
             self.left = wanted.count;
             if messages.is_empty() {
                 if !self.has_no_channel().await? {
+                    complain("the topic has a channel now: going on with the messages published from now on");
                     return Ok(true);
                 }
                 tokio::time::sleep(RETRY_INTERVAL).await;

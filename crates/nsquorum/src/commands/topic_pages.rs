@@ -126,15 +126,8 @@ fn page(detail: &TopicDetail) -> String {
         ("log", figure(topic.bytes, bytes)),
     ];
     figures.extend(detail.duplicates.map(|count| ("duplicates", number(count))));
-    if let Some((finished, given_up)) = detail.erased_within_seconds.zip(detail.given_up_erased_within_seconds) {
-        figures.push((
-            "erased within",
-            format!(
-                "{} once finished, {} once given up",
-                at_most(finished),
-                at_most(given_up)
-            ),
-        ));
+    if let Some(seconds) = detail.erased_within_seconds {
+        figures.push(("erased within", format!("{} once finished", at_most(seconds))));
     }
     let replicas = detail.replicas.iter().map(|replica| {
         let state = match replica.in_sync {

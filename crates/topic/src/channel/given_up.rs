@@ -1,10 +1,9 @@
 //! Messages that a consumer has finished at their sixth delivery or later, on a channel without dead letters.
 //!
-//! Its library has probably given them up. They are finished for everybody, but the log keeps them, so that an
-//! administrator can bring them back. They age as the [kept log](crate::Kept) does.
+//! Its library has probably given them up. They are finished for everybody, so they hold no key and no floor. But the
+//! log keeps them, and users meet them among the dead letters.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use bytes::BufMut;
 use nsquorum_ids::LogIndex;
@@ -13,11 +12,9 @@ use crate::batch::failure::{Failure, read_reason, write_reason};
 use crate::format::{FormatError, Reader};
 use crate::{Attempts, ChannelIncarnation, LogTime, Seq, SeqRange, SeqSet};
 
-/// Of all channels of a topic together.
+/// Of so many given-up messages of a topic it is remembered how they were given up. A state below version 12 has no
+/// others.
 pub const GIVEN_UP_MAX: usize = 10_000;
-
-/// How long each of them is kept.
-pub const GIVEN_UP_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// How one message was given up on one channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +29,7 @@ pub struct GivenUpMessage {
     pub at: LogTime,
     /// The last reason that a consumer had given. The log may lose it when the message is written again.
     pub failure: Option<Failure>,
-    /// The log clock, without the time between leaders.
+    /// The log clock, without the time between leaders. The previous release lets the message expire by it.
     time_without_downtime: LogTime,
 }
 
@@ -47,6 +44,7 @@ pub(crate) struct SuspectFinish {
     pub(crate) failure: Option<Failure>,
 }
 
+/// What is remembered of a channel's newest messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct List {
     by_seq: BTreeMap<Seq, GivenUpMessage>,
@@ -68,32 +66,45 @@ struct Place {
 /// See the module documentation.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GivenUp {
+    /// Only channels that have some.
+    by_channel: BTreeMap<ChannelIncarnation, SeqSet>,
     lists: BTreeMap<ChannelIncarnation, List>,
     total: u64,
+    /// Only states below version 12 forget messages.
     forgotten: u64,
     /// What leader starts have added to the log clock, in nanoseconds.
     skipped: u64,
-    // The rest follows from the lists.
+    // The rest follows from the numbers and the lists.
     lengths: BTreeSet<ListLength>,
     by_ordinal: BTreeMap<u64, Place>,
-    places: BTreeSet<Place>,
     numbers: SeqSet,
+    number_bytes: u64,
 }
 
 impl GivenUp {
-    /// The messages that some channel lists.
+    /// The messages that some channel has given up.
     pub const fn numbers(&self) -> &SeqSet {
         &self.numbers
     }
 
-    /// How many are listed, once for each channel.
-    pub fn count(&self) -> usize {
-        self.places.len()
+    /// Those of one channel; `None` if it has none.
+    pub fn of(&self, channel: ChannelIncarnation) -> Option<&SeqSet> {
+        self.by_channel.get(&channel)
     }
 
-    /// How many this channel lists.
-    pub fn count_of(&self, channel: ChannelIncarnation) -> usize {
-        self.lists.get(&channel).map_or(0, |list| list.by_seq.len())
+    /// Whether a channel has given this message up.
+    pub fn contains(&self, channel: ChannelIncarnation, seq: Seq) -> bool {
+        self.of(channel).is_some_and(|numbers| numbers.contains(seq))
+    }
+
+    /// How many there are, once for each channel.
+    pub fn count(&self) -> u64 {
+        self.by_channel.values().map(SeqSet::len).sum()
+    }
+
+    /// How many this channel has.
+    pub fn count_of(&self, channel: ChannelIncarnation) -> u64 {
+        self.of(channel).map_or(0, SeqSet::len)
     }
 
     /// How many were ever given up. It is the next ordinal.
@@ -101,65 +112,38 @@ impl GivenUp {
         self.total
     }
 
-    /// How many were forgotten because of a bound.
-    pub const fn forgotten(&self) -> u64 {
-        self.forgotten
+    /// What their numbers take in the encoded state, at most.
+    pub const fn number_bytes(&self) -> u64 {
+        self.number_bytes
     }
 
-    /// How a message was given up, if this channel lists it.
+    /// How a message was given up, if it is among the newest.
     pub fn get(&self, channel: ChannelIncarnation, seq: Seq) -> Option<&GivenUpMessage> {
         self.lists.get(&channel)?.by_seq.get(&seq)
     }
 
-    /// What a channel lists from this number on, ascending.
+    /// What a channel has given up from this number on, ascending.
     pub fn listed_from(&self, channel: ChannelIncarnation, from: Seq) -> impl Iterator<Item = Seq> + '_ {
-        let list = self.lists.get(&channel).into_iter();
-        list.flat_map(move |list| list.by_seq.range(from..).map(|(seq, _)| *seq))
+        self.of(channel)
+            .into_iter()
+            .flat_map(move |numbers| numbers.iter_from(from))
     }
 
-    /// What a channel lists within these ranges.
+    /// What a channel has given up within these ranges.
     pub(crate) fn listed_within(&self, channel: ChannelIncarnation, ranges: &[SeqRange]) -> SeqSet {
         let mut numbers = SeqSet::default();
-        for range in ranges {
-            for seq in self
-                .listed_from(channel, range.first())
-                .take_while(|seq| range.contains(*seq))
-            {
-                numbers.add(seq);
+        if let Some(all) = self.of(channel) {
+            for range in ranges {
+                numbers.insert(*range);
             }
+            numbers.split_off_missing(all);
         }
         numbers
     }
 
-    /// When the oldest one expires, by the present leader's log clock.
-    pub fn next_expiry(&self) -> Option<LogTime> {
-        self.oldest_first().next().map(|message| self.expiry_of(message))
-    }
-
-    /// All messages below this ordinal have expired.
-    pub fn expired_below(&self, now: LogTime) -> u64 {
-        let young = self.oldest_first().find(|message| self.expiry_of(message) > now);
-        young.map_or(self.total, |message| message.ordinal)
-    }
-
-    /// The ordinal below which the oldest `count` lie.
-    pub fn end_of_oldest(&self, count: usize) -> u64 {
-        self.by_ordinal.keys().nth(count).copied().unwrap_or(self.total)
-    }
-
-    fn oldest_first(&self) -> impl Iterator<Item = &GivenUpMessage> {
-        self.by_ordinal
-            .values()
-            .filter_map(|place| self.get(place.channel, place.seq))
-    }
-
-    const fn expiry_of(&self, message: &GivenUpMessage) -> LogTime {
-        let time = message.time_without_downtime.get().saturating_add(self.skipped);
-        LogTime::new(time.saturating_add(GIVEN_UP_AGE_MAX.as_nanos() as u64))
-    }
-
-    /// Beyond the bound the longest list loses its oldest message, so one failing consumer displaces nobody else's.
-    pub(crate) fn add(&mut self, channel: ChannelIncarnation, finish: SuspectFinish) {
+    /// Beyond [`GIVEN_UP_MAX`] the longest list loses its oldest entry, so one failing consumer displaces nobody
+    /// else's. The message itself stays if `all_stay`.
+    pub(crate) fn add(&mut self, channel: ChannelIncarnation, finish: SuspectFinish, all_stay: bool) {
         let message = GivenUpMessage {
             ordinal: self.total,
             attempts: finish.attempts,
@@ -169,17 +153,16 @@ impl GivenUp {
             time_without_downtime: LogTime::new(finish.time.get().saturating_sub(self.skipped)),
         };
         self.total = self.total.saturating_add(1);
-        self.insert(
-            Place {
-                seq: finish.seq,
-                channel,
-            },
-            message,
-        );
-        if self.count() > GIVEN_UP_MAX
+        let seq = finish.seq;
+        self.insert(Place { seq, channel }, message);
+        if self.by_ordinal.len() > GIVEN_UP_MAX
             && let Some(oldest) = self.oldest_of_longest()
         {
-            self.forget(oldest);
+            if all_stay {
+                self.remove_entry(oldest);
+            } else {
+                self.forget(oldest);
+            }
         }
     }
 
@@ -190,7 +173,7 @@ impl GivenUp {
     }
 
     fn forget(&mut self, place: Place) {
-        self.remove(place);
+        self.take(place.channel, &[SeqRange::single(place.seq)]);
         self.forgotten = self.forgotten.saturating_add(1);
     }
 
@@ -200,29 +183,26 @@ impl GivenUp {
         }
     }
 
-    /// Removes and returns what a channel lists within these ranges.
+    /// Removes and returns what a channel has given up within these ranges.
     pub(crate) fn take(&mut self, channel: ChannelIncarnation, ranges: &[SeqRange]) -> SeqSet {
         let numbers = self.listed_within(channel, ranges);
-        for seq in numbers.iter() {
-            self.remove(Place { seq, channel });
-        }
+        self.remove(channel, &numbers);
         numbers
     }
 
     pub(crate) fn remove_list(&mut self, channel: ChannelIncarnation) {
-        for seq in Vec::from_iter(self.listed_from(channel, Seq::default())) {
-            self.remove(Place { seq, channel });
-        }
+        let all = self.of(channel).cloned().unwrap_or_default();
+        self.remove(channel, &all);
     }
 
-    /// After a seek the channel's new incarnation lists what lies before the target.
+    /// After a seek the channel's new incarnation has what lies before the target.
     pub(crate) fn follow_seek(&mut self, old: ChannelIncarnation, new: ChannelIncarnation, target: Seq) {
-        for seq in Vec::from_iter(self.listed_from(old, Seq::default())) {
-            if let Some(message) = self.remove(Place { seq, channel: old })
-                && seq < target
-            {
-                self.insert(Place { seq, channel: new }, message);
-            }
+        let entries = self.lists.get(&old).map(|list| list.by_seq.clone()).unwrap_or_default();
+        let staying = self.listed_within(old, SeqRange::until(Seq::default(), target).as_slice());
+        self.remove_list(old);
+        self.add_numbers(new, &staying);
+        for (seq, message) in entries.into_iter().filter(|(seq, _)| *seq < target) {
+            self.insert(Place { seq, channel: new }, message);
         }
     }
 
@@ -233,40 +213,58 @@ impl GivenUp {
         }
     }
 
-    fn places_of(&self, seq: Seq) -> impl Iterator<Item = Place> + '_ {
-        let first = Place {
-            seq,
-            channel: ChannelIncarnation::default(),
-        };
-        self.places
-            .range(first..)
-            .copied()
-            .take_while(move |place| place.seq == seq)
-    }
-
     fn insert(&mut self, place: Place, message: GivenUpMessage) {
-        self.remove(place);
+        self.remove_entry(place);
         self.by_ordinal.insert(message.ordinal, place);
         self.change_list(place.channel, |list| {
             list.by_ordinal.insert(message.ordinal, place.seq);
             list.by_seq.insert(place.seq, message);
         });
-        self.places.insert(place);
+        self.change_numbers(place.channel, |numbers| _ = numbers.add(place.seq));
         self.numbers.add(place.seq);
     }
 
-    fn remove(&mut self, place: Place) -> Option<GivenUpMessage> {
-        let message = self.get(place.channel, place.seq)?.clone();
+    fn add_numbers(&mut self, channel: ChannelIncarnation, added: &SeqSet) {
+        self.change_numbers(channel, |numbers| numbers.append(added));
+        self.numbers.append(added);
+    }
+
+    fn remove(&mut self, channel: ChannelIncarnation, removed: &SeqSet) {
+        let (Some(first), Some(last)) = (removed.first(), removed.last()) else {
+            return;
+        };
+        let entries = self.lists.get(&channel).into_iter();
+        let entries = entries.flat_map(|list| list.by_seq.range(first..=last).map(|(seq, _)| *seq));
+        for seq in Vec::from_iter(entries.filter(|seq| removed.contains(*seq))) {
+            self.remove_entry(Place { seq, channel });
+        }
+        self.change_numbers(channel, |numbers| numbers.remove_all(removed));
+        let mut of_nobody = removed.clone();
+        for others in self.by_channel.values() {
+            of_nobody.remove_all(others);
+        }
+        self.numbers.remove_all(&of_nobody);
+    }
+
+    fn remove_entry(&mut self, place: Place) {
+        let Some(ordinal) = self.get(place.channel, place.seq).map(|message| message.ordinal) else {
+            return;
+        };
         self.change_list(place.channel, |list| {
             list.by_seq.remove(&place.seq);
-            list.by_ordinal.remove(&message.ordinal);
+            list.by_ordinal.remove(&ordinal);
         });
-        self.by_ordinal.remove(&message.ordinal);
-        self.places.remove(&place);
-        if self.places_of(place.seq).next().is_none() {
-            self.numbers.remove(place.seq);
+        self.by_ordinal.remove(&ordinal);
+    }
+
+    fn change_numbers(&mut self, channel: ChannelIncarnation, change: impl FnOnce(&mut SeqSet)) {
+        let numbers = self.by_channel.entry(channel).or_default();
+        self.number_bytes -= numbers.size_estimate();
+        change(numbers);
+        self.number_bytes += numbers.size_estimate();
+        if numbers.is_empty() {
+            self.by_channel.remove(&channel);
         }
-        Some(message)
     }
 
     fn change_list(&mut self, channel: ChannelIncarnation, change: impl FnOnce(&mut List)) {
@@ -284,15 +282,18 @@ impl GivenUp {
         }
     }
 
-    /// Whether `is_finished` holds for each message on the channel that lists it.
-    pub(crate) fn is_consistent(&self, is_finished: impl Fn(ChannelIncarnation, Seq) -> bool) -> bool {
-        self.by_ordinal.len() == self.count()
+    /// Whether `are_finished` holds for the messages of each channel.
+    pub(crate) fn is_consistent(&self, are_finished: impl Fn(ChannelIncarnation, &SeqSet) -> bool) -> bool {
+        self.by_ordinal.len() == self.lists.values().map(|list| list.by_seq.len()).sum::<usize>()
             && self.by_ordinal.keys().all(|ordinal| *ordinal < self.total)
-            && self.places.iter().all(|place| is_finished(place.channel, place.seq))
+            && self
+                .by_channel
+                .iter()
+                .all(|(channel, numbers)| are_finished(*channel, numbers))
     }
 
     pub(crate) fn encoded_bytes_max(&self) -> u64 {
-        28 + 315 * self.count() as u64
+        32 + 315 * self.by_ordinal.len() as u64 + self.number_bytes
     }
 
     /// `u64 total, u64 forgotten, u64 skipped; u32 messages, each u64 channel, u64 number, u64 ordinal, u16 attempts,
@@ -302,7 +303,7 @@ impl GivenUp {
         out.put_u64_le(self.total);
         out.put_u64_le(self.forgotten);
         out.put_u64_le(self.skipped);
-        out.put_u32_le(self.count() as u32);
+        out.put_u32_le(self.by_ordinal.len() as u32);
         for (channel, list) in &self.lists {
             for (seq, message) in &list.by_seq {
                 out.put_u64_le(channel.get());
@@ -321,6 +322,24 @@ impl GivenUp {
                 }
             }
         }
+    }
+
+    /// `u32 channels, each u64 channel, number set`.
+    pub(crate) fn encode_numbers(&self, out: &mut Vec<u8>) {
+        out.put_u32_le(self.by_channel.len() as u32);
+        for (channel, numbers) in &self.by_channel {
+            out.put_u64_le(channel.get());
+            numbers.encode(out);
+        }
+    }
+
+    pub(crate) fn decode_numbers(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+        let what = "given-up messages";
+        for _ in 0..reader.u32(what)? {
+            let channel = ChannelIncarnation::new(reader.u64(what)?);
+            self.add_numbers(channel, &SeqSet::decode(reader)?);
+        }
+        Ok(())
     }
 
     pub(crate) fn decode(has_reasons: bool, reader: &mut Reader<'_>) -> Result<Self, FormatError> {

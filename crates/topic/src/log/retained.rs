@@ -24,15 +24,12 @@ pub struct RetainedPart {
     pub index: LogIndex,
     /// The bytes that their messages take there, finished or not.
     pub bytes: u64,
-    /// Those of them that were written only for given-up messages.
-    pub given_up_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) index: LogIndex,
     pub(crate) bytes: u64,
-    pub(crate) given_up_bytes: u64,
 }
 
 /// See the module documentation.
@@ -45,7 +42,6 @@ pub struct Retained {
     /// The first entry that has some of them, and the bytes of all. These follow from the parts.
     first_index: Option<LogIndex>,
     bytes: u64,
-    given_up_bytes: u64,
 }
 
 impl Retained {
@@ -73,16 +69,6 @@ impl Retained {
         self.bytes
     }
 
-    /// The bytes of the parts from `floor` on, without what was written for given-up messages.
-    pub(crate) fn needed_bytes(&self, floor: Seq) -> u64 {
-        if floor >= self.end {
-            return 0;
-        }
-        let passed = self.parts.range(..=floor).rev().skip(1);
-        let passed = passed.map(|(_, place)| place.bytes.saturating_sub(place.given_up_bytes));
-        passed.fold(self.bytes.saturating_sub(self.given_up_bytes), u64::saturating_sub)
-    }
-
     /// The part that has a number.
     pub fn at(&self, seq: Seq) -> Option<RetainedPart> {
         let (first, place) = self.parts.range(..=seq).next_back()?;
@@ -97,17 +83,8 @@ impl Retained {
     fn part(&self, first: Seq, place: Place) -> Option<RetainedPart> {
         let next = self.parts.range(first.next()..).next();
         let end = next.map_or(self.end, |(next, _)| *next);
-        let Place {
-            index,
-            bytes,
-            given_up_bytes,
-        } = place;
-        SeqRange::until(first, end).map(|range| RetainedPart {
-            range,
-            index,
-            bytes,
-            given_up_bytes,
-        })
+        let Place { index, bytes } = place;
+        SeqRange::until(first, end).map(|range| RetainedPart { range, index, bytes })
     }
 
     /// The unfinished messages of a range are in another entry now. The range begins at or before [`end`](Self::end),
@@ -149,37 +126,33 @@ impl Retained {
         self.first_index = self.parts.values().map(|place| place.index).min();
         let bytes = self.parts.values().map(|place| place.bytes);
         self.bytes = bytes.fold(0, u64::saturating_add);
-        let given_up_bytes = self.parts.values().map(|place| place.given_up_bytes);
-        self.given_up_bytes = given_up_bytes.fold(0, u64::saturating_add);
     }
 
-    /// `u32 parts, each u64 first number, u64 index, u64 bytes, and from version 9 on u64 given-up bytes; u64 end`.
-    pub(crate) fn encode(&self, has_given_up: bool, out: &mut Vec<u8>) {
+    /// `u32 parts, each u64 first number, u64 index, u64 bytes, and from version 9 on u64 that is not used; u64 end`.
+    pub(crate) fn encode(&self, has_unused: bool, out: &mut Vec<u8>) {
         out.put_u32_le(u32::try_from(self.parts.len()).expect("4 billion parts would be far more than a disk has"));
         for (first, place) in &self.parts {
             out.put_u64_le(first.get());
             out.put_u64_le(place.index.get());
             out.put_u64_le(place.bytes);
-            if has_given_up {
-                out.put_u64_le(place.given_up_bytes);
+            if has_unused {
+                out.put_u64_le(0);
             }
         }
         out.put_u64_le(self.end.get());
     }
 
-    pub(crate) fn decode(has_given_up: bool, reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+    pub(crate) fn decode(has_unused: bool, reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         let mut retained = Self::default();
         for _ in 0..reader.u32("retained messages")? {
             let first = Seq::new(reader.u64("retained messages")?);
             let place = Place {
                 index: LogIndex::new(reader.u64("retained messages")?),
                 bytes: reader.u64("retained messages")?,
-                given_up_bytes: if has_given_up {
-                    reader.u64("retained messages")?
-                } else {
-                    0
-                },
             };
+            if has_unused {
+                reader.u64("retained messages")?;
+            }
             retained.parts.insert(first, place);
         }
         retained.end = Seq::new(reader.u64("retained messages")?);
@@ -214,7 +187,6 @@ mod tests {
         let place = Place {
             index: LogIndex::new(index),
             bytes: 10,
-            given_up_bytes: 0,
         };
         retained.put(range, place);
     }

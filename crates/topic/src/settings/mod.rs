@@ -56,6 +56,8 @@ pub enum Setting {
     MaxInFlight(Option<Option<u32>>),
     /// Whether a last attempt after a timeout may go to a consumer that holds other messages.
     ShareLastAttempt(Option<bool>),
+    /// Whether a message that a client gives up is gone, instead of a dead letter.
+    DropGivenUp(Option<bool>),
     /// Whether a channel can be consumed over HTTP.
     HttpReceive(Option<bool>),
     /// With so much log the topic refuses new messages.
@@ -102,6 +104,7 @@ impl Setting {
             Self::Rate(_) => &table::RATE,
             Self::MaxInFlight(_) => &table::MAX_IN_FLIGHT,
             Self::ShareLastAttempt(_) => &table::LAST_ATTEMPT,
+            Self::DropGivenUp(_) => &table::GIVEN_UP,
             Self::HttpReceive(_) => &table::HTTP_RECEIVE,
             Self::MaxBytes(_) => &table::MAX_BYTES,
             Self::MaxDefer(_) => &table::MAX_DEFER,
@@ -125,6 +128,7 @@ impl Setting {
             Self::MaxBytes(bytes) => bytes.map(bytes_text),
             Self::Compression(choice) => word(choice, SWITCH).or(Some("auto".to_owned())),
             Self::ShareLastAttempt(choice) => word(choice, ALONE_OR_SHARED),
+            Self::DropGivenUp(choice) => word(choice, text::KEEP_OR_DROP),
             Self::Order(choice) | Self::Fair(choice) | Self::Protect(choice) | Self::HttpReceive(choice) => {
                 word(choice, SWITCH)
             }
@@ -141,7 +145,7 @@ impl Setting {
     }
 
     /// The level from which on batches may hold it.
-    pub(crate) fn feature_level(&self) -> FeatureLevel {
+    pub fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::DedupKey(Some(rule)) | Self::OrderKey(Some(rule)) if !rule.is_of_first_rules() => LEVEL_11,
             Self::MissingKey(Some(MissingKey::Store)) | Self::DedupConflict(Some(DedupConflict::Store)) => LEVEL_13,
@@ -196,6 +200,7 @@ pub struct ChannelSettings {
     shares_last_attempt: Option<bool>,
     http_receive: Option<bool>,
     fair: Option<bool>,
+    drops_given_up: Option<bool>,
 }
 
 /// What holds for a channel, by its own settings and the topic's defaults.
@@ -217,6 +222,8 @@ pub struct ChannelRules {
     pub http_receive: bool,
     /// See [`Setting::Fair`].
     pub is_fair: bool,
+    /// See [`Setting::DropGivenUp`].
+    pub drops_given_up: bool,
 }
 
 impl ChannelRules {
@@ -226,7 +233,7 @@ impl ChannelRules {
     }
 
     /// The same as settings.
-    pub const fn shown(self) -> [Setting; 8] {
+    pub const fn shown(self) -> [Setting; 9] {
         [
             Setting::MaxAttempts(Some(self.max_attempts)),
             Setting::Order(Some(self.is_ordered)),
@@ -236,6 +243,7 @@ impl ChannelRules {
             Setting::ShareLastAttempt(Some(self.shares_last_attempt)),
             Setting::HttpReceive(Some(self.http_receive)),
             Setting::Fair(Some(self.is_fair)),
+            Setting::DropGivenUp(Some(self.drops_given_up)),
         ]
     }
 }
@@ -252,6 +260,7 @@ impl ChannelSettings {
             Setting::ShareLastAttempt(choice) => self.shares_last_attempt = *choice,
             Setting::HttpReceive(choice) => self.http_receive = *choice,
             Setting::Fair(choice) => self.fair = *choice,
+            Setting::DropGivenUp(choice) => self.drops_given_up = *choice,
             _ => return false,
         }
         true
@@ -270,10 +279,11 @@ impl ChannelSettings {
                 .unwrap_or(false),
             http_receive: self.http_receive.or(defaults.http_receive).unwrap_or(false),
             is_fair: self.fair.or(defaults.fair).unwrap_or(false),
+            drops_given_up: self.drops_given_up.or(defaults.drops_given_up).unwrap_or(false),
         }
     }
 
-    pub(crate) const fn all(self) -> [Setting; 8] {
+    pub(crate) const fn all(self) -> [Setting; 9] {
         [
             Setting::MaxAttempts(self.max_attempts),
             Setting::Order(self.order),
@@ -283,6 +293,7 @@ impl ChannelSettings {
             Setting::ShareLastAttempt(self.shares_last_attempt),
             Setting::HttpReceive(self.http_receive),
             Setting::Fair(self.fair),
+            Setting::DropGivenUp(self.drops_given_up),
         ]
     }
 }
@@ -331,7 +342,7 @@ impl Settings {
     }
 
     /// Every setting with the value that holds, defaults included.
-    pub fn all(&self) -> [Setting; 18] {
+    pub fn all(&self) -> [Setting; 19] {
         let [
             max_attempts,
             order,
@@ -341,6 +352,7 @@ impl Settings {
             last_attempt,
             http_receive,
             fair,
+            given_up,
         ] = ChannelSettings::default().over(self.of_channels).shown();
         [
             Setting::DedupKey(self.dedup_key.clone()),
@@ -361,6 +373,7 @@ impl Settings {
             Setting::MaxDefer(self.max_defer),
             Setting::Compression(self.compression),
             fair,
+            given_up,
         ]
     }
 

@@ -9,7 +9,7 @@ use super::text::{
     ALONE_OR_SHARED, CONFLICT_WORDS, MISSING_KEY_WORDS, SWITCH, parse_attempts, parse_bytes, parse_choice, read,
     read_choice, read_or_off, read_rule, read_span, read_word, without,
 };
-use crate::levels::{LEVEL_8, LEVEL_10, LEVEL_12, LEVEL_16};
+use crate::levels::{LEVEL_8, LEVEL_10, LEVEL_12, LEVEL_16, LEVEL_17};
 
 /// One row of [`SETTINGS`].
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl SettingSpec {
 }
 
 /// All of them, in the order in which they are explained.
-pub const SETTINGS: [&SettingSpec; 18] = [
+pub const SETTINGS: [&SettingSpec; 19] = [
     &DEDUP_KEY,
     &DEDUP_WINDOW,
     &DEDUP_CONFLICT,
@@ -66,6 +66,7 @@ pub const SETTINGS: [&SettingSpec; 18] = [
     &MAX_ATTEMPTS,
     &RETRY,
     &LAST_ATTEMPT,
+    &GIVEN_UP,
     &RATE,
     &MAX_IN_FLIGHT,
     &HTTP_RECEIVE,
@@ -244,6 +245,17 @@ pub(super) const LAST_ATTEMPT: SettingSpec = SettingSpec {
     guide: Some("failures.md#a-message-that-crashes-the-worker"),
     level: LEVEL_10,
     read: |value| read_choice(value, ALONE_OR_SHARED).map(Setting::ShareLastAttempt),
+};
+
+pub(super) const GIVEN_UP: SettingSpec = SettingSpec {
+    name: "given_up",
+    example: "drop",
+    values: "`keep` or `drop`",
+    default: "`keep`",
+    meaning: "Whether a message that an NSQ client gives up stays among the dead letters",
+    guide: Some("failures.md#given-up-messages"),
+    level: LEVEL_17,
+    read: |value| read_choice(value, super::text::KEEP_OR_DROP).map(Setting::DropGivenUp),
 };
 
 pub(super) const RATE: SettingSpec = SettingSpec {

@@ -19,6 +19,7 @@ const SPAN_MAX: Duration = Duration::from_secs(100 * 366 * 24 * 3600);
 pub(super) type Words = [&'static str; 2];
 
 pub(super) const SWITCH: Words = ["off", "on"];
+pub(super) const KEEP_OR_DROP: Words = ["keep", "drop"];
 pub(super) const ALONE_OR_SHARED: Words = ["alone", "shared"];
 
 pub(super) const MISSING_KEY_WORDS: [(&str, MissingKey); 3] = [

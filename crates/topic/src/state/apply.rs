@@ -4,12 +4,12 @@ use nsquorum_ids::FeatureLevel;
 
 use super::step::Step;
 use super::versions::{
-    VERSION_FAILURES, VERSION_LEASES, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS, VERSION_STORED_ORDER_KEYS,
-    VERSION_TERM_STARTS, VERSION_WITNESSES,
+    VERSION_ALL_GIVEN_UP, VERSION_FAILURES, VERSION_LEASES, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS,
+    VERSION_STORED_ORDER_KEYS, VERSION_TERM_STARTS, VERSION_WITNESSES,
 };
 use crate::batch::MESSAGE_ROW_BYTES;
 use crate::channel::milestones::{EventPosition, Happening};
-use crate::levels::{LEVEL_3, LEVEL_8, LEVEL_10, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16};
+use crate::levels::{LEVEL_3, LEVEL_8, LEVEL_10, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16, LEVEL_17};
 use crate::log::index_points::UNKNOWN_TIME;
 use crate::session::Sessions;
 use crate::{
@@ -137,6 +137,7 @@ impl TopicState {
             _ if self.version < VERSION_SET_UPS && event.feature_level() >= LEVEL_13 => false,
             _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= LEVEL_14 => false,
             _ if !self.has_witnesses() && event.feature_level() >= LEVEL_15 => false,
+            _ if self.version < VERSION_ALL_GIVEN_UP && event.feature_level() >= LEVEL_17 => false,
             _ if self.version < VERSION_LEASES && event.feature_level() >= LEVEL_16 => false,
             Event::Finish { ranges, .. }
             | Event::Drop { ranges, .. }
@@ -257,6 +258,9 @@ impl TopicState {
         if level >= LEVEL_16 && self.version < VERSION_LEASES {
             self.version = VERSION_LEASES;
             self.queue.channels.change_all(Channel::begin_endings);
+        }
+        if level >= LEVEL_17 {
+            self.version = self.version.max(VERSION_ALL_GIVEN_UP);
         }
     }
 

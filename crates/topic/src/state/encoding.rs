@@ -38,6 +38,7 @@
 //!      the last sweep (`sweep`)
 //!      version 11: all of version 10, leases and endings behind each channel (`leases`, `endings`), and a reason
 //!      behind each given-up message
+//!      version 12: all of version 11, and behind the given-up messages the numbers of all of them
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -59,14 +60,16 @@
 //!   second rule.
 //! - From version 11 on, no lease is granted on a message that a later delivery holds, or that a late finish has
 //!   marked. What is finished when a topic moves to that version has an unknown ending.
+//! - From version 12 on, the bound of the given-up messages forgets how they were given up, and not the messages.
 
 use bytes::BufMut;
 use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};
 
 use super::Counters;
 use super::versions::{
-    VERSION_EMPTY, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES, VERSION_RELEASED,
-    VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS, VERSION_SETTINGS, VERSION_TERM_STARTS, VERSION_WITNESSES,
+    VERSION_ALL_GIVEN_UP, VERSION_EMPTY, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES,
+    VERSION_RELEASED, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS, VERSION_SETTINGS, VERSION_TERM_STARTS,
+    VERSION_WITNESSES,
 };
 use crate::format::{Reader, put_option, read_option};
 use crate::forwarding::forwarded::Forwarded;
@@ -168,6 +171,9 @@ impl TopicState {
         }
         if version >= VERSION_HISTORIES {
             self.queue.given_up.encode(version >= VERSION_LEASES, &mut out);
+            if version >= VERSION_ALL_GIVEN_UP {
+                self.queue.given_up.encode_numbers(&mut out);
+            }
             self.past_clocks.encode(&mut out);
             out.put_u64_le(self.resent_end.get());
         }
@@ -204,7 +210,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_LEASES).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_ALL_GIVEN_UP).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
@@ -278,6 +284,9 @@ impl TopicState {
         }
         if version >= VERSION_HISTORIES {
             state.queue.given_up = GivenUp::decode(version >= VERSION_LEASES, reader)?;
+            if version >= VERSION_ALL_GIVEN_UP {
+                state.queue.given_up.decode_numbers(reader)?;
+            }
             state.past_clocks = PastClocks::decode(reader)?;
             state.resent_end = Seq::new(reader.u64("resent messages")?);
         }

@@ -40,7 +40,7 @@ impl TopicState {
         if !channel.is_finished(seq) {
             return None;
         }
-        if self.queue.given_up.get(channel.incarnation(), seq).is_some() {
+        if self.queue.given_up.contains(channel.incarnation(), seq) {
             return Some(Ending::GivenUp);
         }
         // The marks of the others are gone with their log.
@@ -59,9 +59,9 @@ impl TopicState {
         self.log_floor().max(self.retained.end())
     }
 
-    /// Where a reader begins for the oldest unfinished or kept message that was not written again.
+    /// Where a reader begins for the oldest needed message that was not written again.
     pub fn first_needed_point(&self) -> Option<IndexPoint> {
-        let first = self.queue.needed_floor().max(self.retained.end());
+        let first = self.original_from();
         if first < self.next_seq() {
             self.points.at(first)
         } else {
@@ -80,15 +80,13 @@ impl TopicState {
         retained.map_or(original, |retained| retained.min(original))
     }
 
-    /// What counts for `max_bytes`: the log from the oldest unfinished or kept message on, and the unfinished messages
+    /// What counts for `max_bytes`: the log from the oldest unfinished, given-up or kept message on, and the messages
     /// that were written again.
     pub fn needed_bytes(&self) -> u64 {
         let original = self
             .first_needed_point()
             .and_then(|first| self.points.bytes_from(first));
-        original
-            .unwrap_or(0)
-            .saturating_add(self.retained.needed_bytes(self.queue.purge_floor()))
+        original.unwrap_or(0).saturating_add(self.retained.bytes())
     }
 
     /// The first number from `from` on that may have this timestamp or a later one.
@@ -133,23 +131,7 @@ impl TopicState {
     pub(super) fn retain(&mut self, range: SeqRange, messages: &[RetainedMessage], step: &mut Step<'_>) {
         let index = step.position.index;
         let bytes = RetainedMessage::encoded_len(messages) as u64;
-        let mut given_up_bytes = 0;
-        if self.queue.given_up.numbers().count_in(range) > 0 {
-            let unfinished = self.queue.unfinished_within(range);
-            let others = Vec::from_iter(
-                messages
-                    .iter()
-                    .filter(|message| unfinished.contains(message.seq))
-                    .cloned(),
-            );
-            given_up_bytes = bytes - RetainedMessage::encoded_len(&others) as u64;
-        }
-        let place = Place {
-            index,
-            bytes,
-            given_up_bytes,
-        };
-        self.retained.put(range, place);
+        self.retained.put(range, Place { index, bytes });
         let mut gone = SeqSet::from(range);
         for message in messages {
             gone.remove(message.seq);

@@ -1,6 +1,6 @@
 //! What the state lends to its parts while one event is applied.
 
-use super::versions::{VERSION_HISTORIES, VERSION_LEASES, VERSION_WITNESSES};
+use super::versions::{VERSION_ALL_GIVEN_UP, VERSION_HISTORIES, VERSION_LEASES, VERSION_WITNESSES};
 use crate::channel::milestones::EventPosition;
 use crate::{Effect, LogTime, Seq};
 
@@ -24,6 +24,10 @@ impl Step<'_> {
 
     pub(super) const fn has_witnesses(&self) -> bool {
         self.version >= VERSION_WITNESSES
+    }
+
+    pub(super) const fn keeps_all_given_up(&self) -> bool {
+        self.version >= VERSION_ALL_GIVEN_UP
     }
 
     pub(super) const fn has_endings(&self) -> bool {

@@ -126,7 +126,7 @@ pub(crate) async fn set_up(tcp: &str, http: &str) {
             consumer.req(message.id, 0).unwrap();
         }
     }
-    assert_eq!(attempts, [1, 2, 3, 4, 5, 5, 5]);
+    assert_eq!(attempts, [1, 2, 2, 2, 2, 2, 2]);
     let is_so = until("the first is dead, and the third finished", DEADLINE, async || {
         let states = lines(http, "peek invoices billing")
             .into_iter()

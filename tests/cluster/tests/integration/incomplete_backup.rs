@@ -64,8 +64,11 @@ async fn verify_and_restore_name_the_topics_that_a_backup_lacks() {
         (Some(3), true)
     );
     assert_eq!(run(&["verify", backups]), (Some(3), true));
+    assert_eq!(run(&["restore", "--from", backups, "--data-path", restored]).0, Some(1));
+    let mut entries = std::fs::read_dir(backups).unwrap().map(|entry| entry.unwrap().path());
+    let named = entries.find(|path| path.is_dir()).unwrap();
     assert_eq!(
-        run(&["restore", "--from", backups, "--data-path", restored]),
-        (Some(0), true)
+        run(&["restore", "--from", named.to_str().unwrap(), "--data-path", restored]),
+        (Some(3), true)
     );
 }

@@ -262,6 +262,19 @@ async fn a_first_node_is_told_to_add_join_and_ends_with_an_empty_disk_whenever_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_first_node_with_an_empty_disk_joins_the_members_that_expect_it() {
+    let mut fleet = grown(1, |_| {}).await;
+    let cluster = fleet.nodes[1].status().await.unwrap()["cluster"].clone();
+    assert!(cluster.is_string());
+    fleet.nodes[0].kill().unwrap();
+    fleet.nodes[0].replace_disk().unwrap();
+    fleet.nodes[0].start().unwrap();
+    fleet.nodes[0].until_serving().await.unwrap();
+    assert_eq!(fleet.nodes[0].status().await.unwrap()["cluster"], cluster);
+    publish(&fleet.nodes[0], "to the same cluster").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_from_the_time_when_the_first_node_decided_alone_ends_when_its_cluster_returns() {
     for early in [1, 2] {
         let mut fleet = grown(early, |first| first.back_up().unwrap()).await;

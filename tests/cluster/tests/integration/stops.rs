@@ -5,7 +5,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use nsquorum_cluster_tests::{Fleet, Replica};
-use nsquorum_node_tests::{Disk, get, nsquorum_program, post};
+use nsquorum_node_tests::{Disk, get, nsquorum_program, post, until};
 use tokio::process::Command;
 
 use crate::guarantees::{next, subscribe};
@@ -50,12 +50,12 @@ async fn a_second_stop_waits_until_the_first_node_is_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_draining_node_is_leaving_and_stores_the_last_finish_of_its_consumer() {
-    let flags = ["--consumer-drain=10m"];
-    let mut fleet = Fleet::found(Fleet::local_places(3).unwrap(), Disk::plain, &flags)
+async fn a_draining_node_is_leaving_and_stores_the_last_publish_and_finish_of_its_consumer() {
+    let mut fleet = Fleet::found(Fleet::local_places(3).unwrap(), Disk::plain, &[])
         .await
         .unwrap();
     fleet.create("orders", &["billing"]).await.unwrap();
+    let own = http(&fleet.nodes[0]);
     let other = http(&fleet.nodes[1]);
     let mut consumer = subscribe(&fleet.nodes[0].place().tcp(), "orders", "billing", 1).await;
     post(&other, "/pub?topic=orders", b"first").await.unwrap();
@@ -76,6 +76,12 @@ async fn a_draining_node_is_leaving_and_stores_the_last_finish_of_its_consumer()
         }
     };
     tokio::time::timeout(Duration::from_secs(60), leaving).await.unwrap();
+    let refuses_consumers = until("the drain begins", Duration::from_secs(20), async || {
+        let answer = post(&own, "/receive?topic=orders&channel=billing", b"").await?;
+        Ok(answer.text.contains("this node is stopping"))
+    });
+    refuses_consumers.await.unwrap();
+    assert_eq!(post(&own, "/pub?topic=invoices", b"result").await.unwrap().text, "OK");
     consumer.fin(held.id).unwrap();
     fleet.nodes[0].until_stopped().await.unwrap();
 

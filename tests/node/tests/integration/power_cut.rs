@@ -187,7 +187,7 @@ async fn a_move_to_an_encrypted_directory_that_loses_its_power_is_finished_by_do
         disk.power_cut().unwrap();
         let again = recover();
         assert!(
-            again.code == 0 && !was_done || again.err.contains("it is complete"),
+            again.code == 0 && !was_done || again.err.contains("it has ended"),
             "call {call}: {}",
             again.err
         );

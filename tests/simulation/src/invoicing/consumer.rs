@@ -1,10 +1,12 @@
 //! Consumers of the channels, which fail now and then and at every poisonous invoice, and consumers of dead letters.
+//! They give a message up at its sixth attempt, as go-nsq and pynsq do.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_broker::{ClientDescription, Delivery, SubscriptionEvent, SubscriptionOptions};
 use nsquorum_protocol::ChannelName;
+use nsquorum_topic::CLIENTS_ATTEMPTS_MAX;
 
 use super::invoice::Invoice;
 use super::record::{Connection, Phase, Received};
@@ -20,7 +22,12 @@ pub(super) async fn consume(connection: &Connection, channel: &ChannelSetup) {
     let Connection { dice, phase, .. } = connection;
     let requeue = |longest_ms| Intent::Requeue(u32::try_from(dice.below(longest_ms)).expect("it is small"));
     let decide = |invoice: Invoice| {
-        let always_fails = invoice.is_poisonous() && channel.max_attempts.is_some() && *phase != Phase::Mended;
+        let fails_until = if channel.max_attempts.is_some() {
+            Phase::Draining
+        } else {
+            Phase::Busy
+        };
+        let always_fails = invoice.is_poisonous() && (*phase == Phase::Busy || *phase == fails_until);
         match if *phase == Phase::Busy { dice.below(100) } else { 0 } {
             97.. => None,
             _ if always_fails => Some(requeue(3)),
@@ -84,7 +91,9 @@ async fn subscribe(connection: &Connection, channel: &ChannelName, decide: impl 
                 Some(SubscriptionEvent::Deliver(delivery)) => {
                     held.leases.delivered(&delivery, connection.now());
                     let at = (connection.now() + dice.millis(0, work_max_ms), delivery.token.seq);
-                    let intent = receive(connection, channel, &delivery).and_then(&decide);
+                    let gives_up = delivery.shown_attempts() > CLIENTS_ATTEMPTS_MAX;
+                    let invoice = receive(connection, channel, &delivery);
+                    let intent = if gives_up { Some(Intent::Finish) } else { invoice.and_then(&decide) };
                     held.intents.extend(intent.map(|intent| (at, intent)));
                 }
                 Some(other) => trace::fail(format_args!("nobody may empty {topic}/{channel}: {other:?}")),

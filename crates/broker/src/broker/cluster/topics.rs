@@ -14,7 +14,6 @@ use super::ClusterHandle;
 use crate::administration::refusals::unavailable;
 use crate::discovery::hosted_topics::HostedTopics;
 use crate::publishing::publish::PublishError;
-use crate::statistics::suspect_finishes::{SuspectChannel, suspect_channels};
 
 /// How long the call that sets a tombstone waits until another node leads the topic. Tools ask for the topic's state
 /// right after it.
@@ -79,12 +78,6 @@ impl ClusterHandle {
     /// The topics whose replicas this node holds; `None` while it recovers.
     pub fn hosted_topics(&self) -> Option<HostedTopics> {
         self.get().map(|cluster| HostedTopics::new(Arc::clone(cluster)))
-    }
-
-    /// Channels on which clients may have given up on messages lately, of the topics whose replicas this node holds.
-    pub fn suspect_channels(&self) -> Vec<SuspectChannel> {
-        let cluster = self.get();
-        cluster.map_or_else(Vec::new, |cluster| suspect_channels(&**cluster))
     }
 
     /// The channels of a topic's group as applied here; none if this node has no replica.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{ChannelIncarnation, Seq};
+use nsquorum_topic::{Attempts, CLIENTS_ATTEMPTS_MAX, ChannelIncarnation, Seq};
 
 use super::delivery::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
 
@@ -34,6 +34,8 @@ pub struct LeaseTable {
     max_msg_timeout: Duration,
     leases: BTreeMap<Seq, Lease>,
     deadlines: BTreeSet<(Monotonic, Seq)>,
+    /// The highest attempt that the client was shown and has requeued. Up to that one it calls its handler.
+    requeued_attempts_max: Attempts,
 }
 
 impl LeaseTable {
@@ -44,6 +46,7 @@ impl LeaseTable {
             max_msg_timeout,
             leases: BTreeMap::new(),
             deadlines: BTreeSet::new(),
+            requeued_attempts_max: Attempts::default(),
         }
     }
 
@@ -82,7 +85,9 @@ impl LeaseTable {
     /// FIN.
     pub fn finish(&mut self, seq: Seq) -> Result<LeaseEvent, NotHeld> {
         let lease = self.remove(seq).ok_or(NotHeld)?;
-        let outcome = if lease.hides_attempts {
+        let attempts = lease.token.attempts;
+        let has_higher_limit = attempts > CLIENTS_ATTEMPTS_MAX && attempts <= self.requeued_attempts_max;
+        let outcome = if lease.hides_attempts || has_higher_limit {
             LeaseOutcome::HANDLED
         } else {
             LeaseOutcome::Finished
@@ -95,6 +100,9 @@ impl LeaseTable {
 
     /// REQ with a delay that has been clamped to the node's `max_req_timeout`.
     pub fn requeue(&mut self, seq: Seq, delay_ms: u32) -> Result<LeaseEvent, NotHeld> {
+        if let Some(lease) = self.leases.get(&seq).filter(|lease| !lease.hides_attempts) {
+            self.requeued_attempts_max = self.requeued_attempts_max.max(lease.token.attempts);
+        }
         self.end(seq, LeaseOutcome::Requeued { delay_ms })
     }
 
@@ -358,6 +366,17 @@ mod tests {
         assert!(table.is_empty());
         assert_eq!(table.finish(Seq::new(1)), Err(NotHeld));
         assert!(table.expire(at(10_000)).is_empty());
+    }
+
+    #[test]
+    fn a_client_that_has_requeued_an_attempt_does_not_give_up_at_that_one() {
+        let mut table = table();
+        table.delivered(&delivery(1, 7), at(0));
+        table.requeue(Seq::new(1), 0).unwrap();
+        for (attempts, outcome) in [(7, LeaseOutcome::HANDLED), (8, LeaseOutcome::Finished)] {
+            table.delivered(&delivery(2, attempts), at(0));
+            assert_eq!(table.finish(Seq::new(2)).unwrap().outcome, outcome);
+        }
     }
 
     #[test]

@@ -56,8 +56,12 @@ impl Consumers {
             let why = "there is no such channel, and the account may not create it";
             return refuse(consumer, SubscribeError::Unavailable(why.to_owned()), shared);
         }
-        let would_be_alone = name.only_looks() && topic.state.channels().all(|other| other.name().only_looks());
+        let would_be_alone = name.only_looks() && has_only_lookers(&topic.state);
         let refusal = match topic.state.config.check_opening(&topic.state.queue, name) {
+            Ok(()) if topic.state.queue.channels.lacks_dead_letters_for(name) => Some(format!(
+                "{name} names the dead letters of a channel, and there is no such channel with max_attempts. For an \
+                 ordinary channel of this name, create it first"
+            )),
             Ok(()) if would_be_alone => Some(Refusal::WouldConsumeBacklog.to_string()),
             // No consumer waits for the audit topic's records, and they are kept.
             Err(Refusal::ProtectedWithoutChannel) if shared.context.is_audit => None,
@@ -143,6 +147,7 @@ impl Consumers {
                     tell_ended(deleted.consumers.iter().map(|(id, _)| id), shared.outputs);
                 }
                 self.orphans.retain(|orphans| orphans.channel != *channel);
+                end_lone_lookers(shared);
             }
             Effect::ChannelEmptied { channel, .. } => self.tell_emptied(*channel, dispatcher, shared.outputs),
             _ => {}
@@ -324,6 +329,23 @@ fn tell_ended(ids: impl IntoIterator<Item = ConsumerId>, outputs: &mut Outputs) 
     for ConsumerId { node, subscription } in ids {
         if let Some(node) = node {
             outputs.send(node, FromLeader::Ended { subscription });
+        }
+    }
+}
+
+fn has_only_lookers(state: &nsquorum_topic::TopicState) -> bool {
+    state.channels().all(|channel| channel.name().only_looks())
+}
+
+/// Channels that only look go with the last other one. They would take the messages that wait for the next channel.
+fn end_lone_lookers(shared: &mut Shared<'_>) {
+    let state = &shared.topic.state;
+    if !has_only_lookers(state) {
+        return;
+    }
+    for channel in state.channels().map(nsquorum_topic::Channel::incarnation) {
+        if !shared.pipeline.is_deleting(channel) {
+            shared.pipeline.command(Event::DeleteChannel { channel }, None);
         }
     }
 }

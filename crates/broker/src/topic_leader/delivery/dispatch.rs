@@ -5,10 +5,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
-use nsquorum_topic::{
-    Attempts, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, Event, Keys, MessageView, RequeueCause, Seq,
-    TopicState,
-};
+use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, Event, Keys, MessageView, RequeueCause, Seq, TopicState};
 
 use super::Dispatcher;
 use super::published_deferrals::PublishedDeferrals;
@@ -373,9 +370,9 @@ fn hand_out(
 /// See [`Delivery::attempts_max`].
 fn shown_attempts_max(channel: &Channel) -> Option<Attempts> {
     let rules = channel.rules();
-    match (channel.as_view(), rules.max_attempts) {
-        (Some(_), _) => Some(Attempts::new(1)),
-        (None, Some(_)) => Some(CLIENTS_ATTEMPTS_MAX),
-        (None, None) => rules.is_ordered.then_some(Attempts::new(u16::MAX)),
+    if channel.as_view().is_some() {
+        return Some(Attempts::new(1));
     }
+    // A client can tell a repetition, and no client with a limit above 1 gives up.
+    (rules.is_ordered || rules.max_attempts.is_some()).then_some(Attempts::new(2))
 }

@@ -128,7 +128,7 @@ impl RunningChange {
 
     /// The part of its bound that says what it acts on.
     fn subject(&self, leader: &Leader<'_>) -> Bound {
-        use TopicChange::{Discard, DiscardGivenUp, Redrive, RedriveGivenUp, Seek};
+        use TopicChange::{Discard, Redrive, Seek};
         let mut bound = Bound {
             group: leader.context.group.get(),
             ..Bound::default()
@@ -137,9 +137,6 @@ impl RunningChange {
             return bound;
         };
         bound.channel = channel.incarnation().get();
-        if matches!(self.change, RedriveGivenUp(..) | DiscardGivenUp(..)) {
-            bound.deaths = leader.topic.state.given_up().total();
-        }
         if let (Seek { .. } | Redrive(..) | Discard(..), Some(view), Some(dead)) =
             (&self.change, channel.view(), leader.topic.state.dead_letters(channel))
         {
@@ -226,13 +223,12 @@ impl RunningChange {
         let impact = impact.map_err(|why| self.against_bound(explained(&why, &leader.context.ids)))?;
         self.impact = self.impact.followed_by(impact);
         self.effect.given_up = match event {
-            Event::DeleteTopic => state.given_up().count() as u64,
-            Event::DeleteChannel { channel } => state.given_up().count_of(*channel) as u64,
+            Event::DeleteTopic => state.given_up().count(),
+            Event::DeleteChannel { channel } => state.given_up().count_of(*channel),
             Event::ReleaseKey { seq, .. } if impact.messages > 0 => state.queue.given_up_in(*seq).count() as u64,
             _ => 0,
         };
         Ok(match event {
-            Event::Revive { .. } | Event::DiscardGivenUp { .. } => impact.end.get(),
             Event::Seek { name, .. } => {
                 self.effect.withdrawn = state.queue.withdrawn_from(name, impact.first).len();
                 leader.id(impact.first).0

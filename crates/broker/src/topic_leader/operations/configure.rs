@@ -4,11 +4,12 @@ use nsquorum_api::{Error, ErrorCode, TopicChange};
 use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
 
 use super::step::Leader;
-use crate::administration::refusals::unavailable;
+use crate::administration::refusals::{check_level, unavailable};
 use crate::topic_leader::delivery::limit_refusal;
 
 /// `None` if the topic is protected and all is as asked: a script may set the same again.
 pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>) -> Result<Option<Event>, Error> {
+    check_level(&set_up, leader.context.feature_level)?;
     let state = &leader.topic.state;
     // A set-up creates a channel without settings as `channel create` does.
     let is_only_created = |channel: &ChannelSetUp| change.channel().is_none() && channel.changes.is_empty();

@@ -1,62 +1,85 @@
-//! Chooses the given-up messages that a redrive or a discard acts on. One event has room for all of them.
+//! The part of a redrive or a discard that acts on given-up messages.
 
-use nsquorum_api::{Bound, Error, ErrorCode, Selection};
-use nsquorum_topic::{Channel, Seq, SeqRange, SeqSet};
+use nsquorum_api::{Error, ErrorCode, Selection};
+use nsquorum_topic::{ChannelIncarnation, Seq, SeqSet};
 
+use super::dry_runs::DryRun;
 use super::step::Leader;
 
-/// With a bound it keeps to the messages of that dry run.
-pub(super) fn choose(
-    channel: &Channel,
-    selection: &Selection,
-    bound: Option<Bound>,
-    leader: &Leader<'_>,
-) -> Result<Vec<SeqRange>, Error> {
-    // The right to a view does not cover the other messages of its channel.
-    if channel.as_view().is_some() {
-        return Err(
-            ErrorCode::DeadLetterChannel.because("given-up messages belong to the channel itself: leave out .dead")
-        );
-    }
-    let id = channel.incarnation();
-    let given_up = leader.topic.state.given_up();
-    let mut chosen = SeqSet::default();
-    for seq in given_up.listed_from(id, Seq::default()) {
-        let ordinal = given_up.get(id, seq).map(|message| message.ordinal);
-        let was_previewed = bound.is_none_or(|bound| seq.get() < bound.end && ordinal < Some(bound.deaths));
-        let is_selected = match selection {
-            Selection::All => true,
-            Selection::First(count) => chosen.len() < *count,
-            Selection::One(wanted) => leader.id(seq) == *wanted,
-            Selection::Among(wanted) => wanted.contains(&leader.id(seq)),
-        };
-        if was_previewed && is_selected {
-            chosen.add(seq);
-        }
-    }
-    check_none_is_held(channel, &chosen, leader)?;
-    if !chosen.is_empty() {
-        return Ok(chosen.ranges().collect());
-    }
-    if let Selection::One(wanted) = selection {
-        return Err(
-            ErrorCode::MessageNotFound.because(format!("{wanted} is not a given-up message of {}", channel.name()))
-        );
-    }
-    // No message has the number 0. The request is remembered all the same, or its repetition would take later ones.
-    Ok(vec![SeqRange::single(Seq::new(0))])
+/// The given-up messages of a channel that were chosen at one moment.
+#[derive(Debug, Default)]
+pub(super) struct ChosenGivenUp {
+    channel: ChannelIncarnation,
+    numbers: SeqSet,
+    /// A message with this ordinal or a later one was given up again since.
+    total: u64,
 }
 
-/// A late FIN may have given a message up while another consumer holds it. That one's FIN would undo a redrive.
-fn check_none_is_held(channel: &Channel, chosen: &SeqSet, leader: &Leader<'_>) -> Result<(), Error> {
-    let served = leader.dispatcher.channels().get(channel.incarnation());
-    let in_flight = served.into_iter().flat_map(|served| served.in_flight.keys().copied());
-    let mut held = in_flight.chain(leader.pipeline.leaving(channel.incarnation()));
-    match held.find(|seq| chosen.contains(*seq)) {
-        Some(seq) => Err(ErrorCode::InFlight.because(format!(
-            "a consumer still holds {}: try again when it has answered or timed out",
-            leader.id(seq)
-        ))),
-        None => Ok(()),
+impl ChosenGivenUp {
+    /// A count is left to the caller, who shares it with the other dead letters.
+    pub(super) fn of(channel: ChannelIncarnation, selection: &Selection, leader: &Leader<'_>) -> Result<Self, Error> {
+        let given_up = leader.topic.state.given_up();
+        let mut numbers = given_up.of(channel).cloned().unwrap_or_default();
+        let ids = match selection {
+            Selection::All | Selection::First(_) => None,
+            Selection::One(id) => Some(vec![*id]),
+            Selection::Among(ids) => Some(Vec::from_iter(ids.iter().copied())),
+        };
+        if let Some(ids) = ids {
+            let mut named = SeqSet::default();
+            for seq in ids.iter().filter_map(|id| leader.context.ids.seq_of(id.0)) {
+                named.add(seq);
+            }
+            numbers.split_off_missing(&named);
+        }
+        if let (Selection::One(id), Some(seq)) = (selection, numbers.first())
+            && leader.held(channel).contains(seq)
+        {
+            let why = format!("a consumer still holds {id}: try again when it has answered or timed out");
+            return Err(ErrorCode::InFlight.because(why));
+        }
+        Ok(Self {
+            channel,
+            numbers,
+            total: given_up.total(),
+        })
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.numbers.is_empty()
+    }
+
+    /// Leaves only what a dry run has chosen too.
+    pub(super) fn keep_to(&mut self, previewed: &DryRun) {
+        self.numbers.split_off_missing(&previewed.given_up);
+        self.total = previewed.given_up_total;
+    }
+
+    /// The oldest of them that can be acted on now. A late FIN may have given a message up while another consumer holds
+    /// it, whose FIN would undo a redrive.
+    pub(super) fn oldest(&self, count_max: u64, leader: &Leader<'_>) -> SeqSet {
+        let (given_up, held) = (leader.topic.state.given_up(), leader.held(self.channel));
+        let is_free = |seq: &Seq| {
+            let is_newer = given_up
+                .get(self.channel, *seq)
+                .is_some_and(|how| how.ordinal >= self.total);
+            given_up.contains(self.channel, *seq) && !is_newer && !held.contains(*seq)
+        };
+        let mut numbers = SeqSet::default();
+        let count_max = usize::try_from(count_max).unwrap_or(usize::MAX);
+        for seq in self.numbers.iter().filter(is_free).take(count_max) {
+            numbers.add(seq);
+        }
+        numbers
+    }
+
+    /// Removes the [oldest](Self::oldest), and those that it has passed over.
+    pub(super) fn take(&mut self, count_max: u64, leader: &Leader<'_>) -> SeqSet {
+        let taken = self.oldest(count_max, leader);
+        match taken.last() {
+            Some(last) => self.numbers.remove_below(last.next()),
+            None => self.numbers = SeqSet::default(),
+        }
+        taken
     }
 }

@@ -5,7 +5,6 @@ use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, ChannelIncarnation, Event, LogTime, Refusal, SeekTarget, Seq, SeqRange};
 
 use super::configure::configure;
-use super::given_up::choose;
 use super::search::Search;
 use super::step::Leader;
 use super::sweep::{Sweep, SweepKind};
@@ -42,7 +41,13 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
                 .map_err(|why| explained(&why, &leader.context.ids)),
         )
     };
-    let sweep = |kind, name, selection: &Selection| Sweep::new(kind, name, selection, bound, leader).map(Plan::Sweep);
+    let sweep = |kind, name, selection: &Selection| {
+        let is_only_given_up = matches!(
+            change,
+            TopicChange::RedriveGivenUp(..) | TopicChange::DiscardGivenUp(..)
+        );
+        Sweep::new(kind, name, (selection, is_only_given_up), bound, leader).map(Plan::Sweep)
+    };
     if let TopicChange::Seek { channel, .. } = change {
         leader.check_no_ended_view(channel)?;
     }
@@ -97,18 +102,12 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
             }
         }
         TopicChange::DropWaiting(name) => return unprotected(name).and(sweep(SweepKind::Drop, name, &Selection::All)),
-        TopicChange::Redrive(name, selection) => return sweep(SweepKind::Redrive, name, selection),
-        TopicChange::Discard(name, selection) => {
+        TopicChange::Redrive(name, selection) | TopicChange::RedriveGivenUp(name, selection) => {
+            return sweep(SweepKind::Redrive, name, selection);
+        }
+        TopicChange::Discard(name, selection) | TopicChange::DiscardGivenUp(name, selection) => {
             return may_withdraw().and(sweep(SweepKind::Discard, name, selection));
         }
-        TopicChange::RedriveGivenUp(name, selection) => Event::Revive {
-            channel: found(name)?.incarnation(),
-            ranges: choose(found(name)?, selection, bound, leader)?,
-        },
-        TopicChange::DiscardGivenUp(name, selection) => Event::DiscardGivenUp {
-            channel: may_withdraw().and(found(name))?.incarnation(),
-            ranges: choose(found(name)?, selection, bound, leader)?,
-        },
         TopicChange::ReleaseKey { id, force } => may_withdraw().and(release_key(*id, *force, leader))?,
         TopicChange::Finish(name, id) => may_withdraw().and(finish(name, *id, leader))?,
         TopicChange::Seek {

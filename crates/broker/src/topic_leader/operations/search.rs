@@ -180,7 +180,7 @@ impl Search {
                 break;
             };
             if self.state.and_then(StateFilter::state).is_none_or(|wanted| {
-                channel.is_some_and(|channel| state_of(seq, channel, topic, dispatcher, now) == wanted)
+                channel.is_some_and(|channel| self.state_of(seq, channel, topic, dispatcher, now) == wanted)
             }) {
                 seqs.push(seq);
             }
@@ -205,7 +205,8 @@ impl Search {
         if self.state == Some(StateFilter::GivenUp) {
             return state.given_up().listed_from(channel?.incarnation(), from).next();
         }
-        if self.state == Some(StateFilter::Any) || self.is_exact && self.finds_given_up {
+        let wants_dead = self.state == Some(StateFilter::Dead);
+        if self.state == Some(StateFilter::Any) || self.is_exact && (self.finds_given_up || wants_dead) {
             return state.queue.next_findable(from);
         }
         let Some(channel) = channel.filter(|_| !self.is_exact && from < self.end) else {
@@ -214,7 +215,14 @@ impl Search {
         match self.state.and_then(StateFilter::state) {
             Some(MessageState::Finished) => state.queue.next_readable(from),
             None | Some(MessageState::Waiting) => Some(channel.next_unfinished(from)),
-            Some(MessageState::Dead) => state.dead_letters(channel)?.numbers().iter_from(from).next(),
+            Some(MessageState::Dead) => {
+                let given_up = state.given_up().listed_from(channel.incarnation(), from).next();
+                let dead = state.dead_letters(channel);
+                given_up
+                    .into_iter()
+                    .chain(dead.and_then(|dead| dead.numbers().iter_from(from).next()))
+                    .min()
+            }
             Some(MessageState::InFlight) => {
                 let held = dispatcher
                     .channels()
@@ -265,7 +273,8 @@ impl Search {
             let is_later = self.since.take() < Some(message.published_at);
             self.first.get_or_insert((message.seq, is_later));
             let channel = self.channel.and_then(|id| topic.state.channel(id));
-            let message = shown(&message, channel, topic, dispatcher, ids, now);
+            let state = channel.map(|channel| self.state_of(message.seq, channel, topic, dispatcher, now));
+            let message = shown(&message, channel.zip(state), topic, dispatcher, ids);
             self.bytes += text_bytes_max(&message);
             if self.bytes >= ANSWER_BYTES_MAX {
                 self.left = 0;
@@ -277,6 +286,21 @@ impl Search {
                 return;
             }
         }
+    }
+
+    /// A given-up message is finished, and also a dead letter for whoever asks for those.
+    fn state_of(
+        &self,
+        seq: Seq,
+        channel: &Channel,
+        topic: &ServedTopic,
+        dispatcher: &Dispatcher,
+        now: Monotonic,
+    ) -> MessageState {
+        if self.state == Some(StateFilter::Dead) && topic.state.given_up().contains(channel.incarnation(), seq) {
+            return MessageState::Dead;
+        }
+        state_of(seq, channel, topic, dispatcher, now)
     }
 
     fn fail(&mut self, why: &dyn std::fmt::Display) {
@@ -315,19 +339,20 @@ fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, dispatcher: &Dispa
 
 fn shown(
     message: &MessageView,
-    channel: Option<&Channel>,
+    place: Option<(&Channel, MessageState)>,
     topic: &ServedTopic,
     dispatcher: &Dispatcher,
     ids: &MessageIds,
-    now: Monotonic,
 ) -> Message {
     let seq = message.seq;
-    let state = channel.map(|channel| state_of(seq, channel, topic, dispatcher, now));
+    let (channel, state) = place.unzip();
     let death = channel.and_then(|channel| topic.state.dead_letters(channel)?.death(seq));
     let given_up = channel.and_then(|channel| topic.state.given_up().get(channel.incarnation(), seq));
     let attempts = channel.zip(state).and_then(|(channel, state)| match state {
         MessageState::Finished => given_up.map(|given_up| given_up.attempts),
-        MessageState::Dead => death.map(|death| death.attempts),
+        MessageState::Dead => death
+            .map(|death| death.attempts)
+            .or(given_up.map(|given_up| given_up.attempts)),
         MessageState::InFlight => Some(
             dispatcher
                 .channels()
@@ -363,13 +388,19 @@ fn shown(
             .and_then(|channel| topic.state.ending_of(channel, seq))
             .map(outcome_of),
         attempts: attempts.map(|attempts| attempts.get()),
-        death: death.map(|death| Death {
-            cause: requeue_word(death.cause).to_owned(),
-            consumer: Some(death.consumer.to_string()).filter(|name| !name.is_empty()),
-            time: Timestamp(death.at.get()),
-        }),
+        death: death
+            .map(|death| Death {
+                cause: requeue_word(death.cause).to_owned(),
+                consumer: Some(death.consumer.to_string()).filter(|name| !name.is_empty()),
+                time: Timestamp(death.at.get()),
+            })
+            .or(given_up.map(|given_up| Death {
+                cause: "given_up".to_owned(),
+                consumer: None,
+                time: Timestamp(given_up.at.get()),
+            })),
         parked: channel
-            .filter(|_| state == Some(MessageState::Dead))
+            .filter(|channel| state == Some(MessageState::Dead) && !channel.is_finished(seq))
             .and_then(|channel| {
                 let queue = &dispatcher.channels().get(channel.incarnation())?.queue;
                 queue

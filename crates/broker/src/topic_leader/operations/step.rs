@@ -47,6 +47,17 @@ impl Leader<'_> {
         explained(why, &self.context.ids)
     }
 
+    /// What consumers of a channel hold, or have just answered.
+    pub(super) fn held(&self, channel: nsquorum_topic::ChannelIncarnation) -> nsquorum_topic::SeqSet {
+        let served = self.dispatcher.channels().get(channel);
+        let in_flight = served.into_iter().flat_map(|served| served.in_flight.keys().copied());
+        let mut held = nsquorum_topic::SeqSet::default();
+        for seq in in_flight.chain(self.pipeline.leaving(channel)) {
+            held.add(seq);
+        }
+        held
+    }
+
     /// For a change that would create an ordinary channel of this name on the side.
     pub(super) fn check_no_ended_view(&self, name: &ChannelName) -> Result<(), Error> {
         if self.topic.state.queue.channels.is_ended_view(name) {

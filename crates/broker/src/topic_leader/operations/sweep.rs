@@ -5,6 +5,8 @@ use nsquorum_api::{Bound, Error, ErrorCode, Id, Selection};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, ChannelIncarnation, DropCause, Event, Impact, Seq, SeqRange, SeqSet};
 
+use super::dry_runs::DryRun;
+use super::given_up::ChosenGivenUp;
 use super::step::Leader;
 use crate::administration::refusals::no_channel;
 
@@ -33,6 +35,8 @@ pub(super) struct Sweep {
     excluded: SeqSet,
     /// It takes no others.
     only: Option<SeqSet>,
+    /// Of a redrive or a discard. They come before the other dead letters.
+    given_up: ChosenGivenUp,
 }
 
 impl Sweep {
@@ -40,21 +44,25 @@ impl Sweep {
     pub(super) fn new(
         kind: SweepKind,
         name: &ChannelName,
-        selection: &Selection,
+        (selection, is_only_given_up): (&Selection, bool),
         bound: Option<Bound>,
         leader: &Leader<'_>,
     ) -> Result<Self, Error> {
         let topic = leader.topic;
         let channel = leader.source_of(name).ok_or_else(no_channel)?;
         let (dead, (id, count)) = (topic.state.dead_letters(channel), selection.id_and_count());
+        let (place, given_up) = match kind {
+            SweepKind::Drop | SweepKind::Retry => (Some(channel.incarnation()), ChosenGivenUp::default()),
+            SweepKind::Redrive | SweepKind::Discard => (
+                channel.view().filter(|_| !is_only_given_up),
+                ChosenGivenUp::of(channel.incarnation(), selection, leader)?,
+            ),
+        };
         let mut sweep = Self {
             kind,
             channel: channel.incarnation(),
-            place: if matches!(kind, SweepKind::Drop | SweepKind::Retry) {
-                Some(channel.incarnation())
-            } else {
-                channel.view()
-            },
+            place,
+            given_up,
             from: Seq::default(),
             end: topic.state.readable_end(),
             left: count.unwrap_or(u64::MAX),
@@ -84,10 +92,17 @@ impl Sweep {
             if let Some(id) = id.filter(|_| only.is_empty()) {
                 return Err(ErrorCode::MessageNotFound.because(format!("{id} waits for no retry in {name}")));
             }
+        } else if id.is_some() && !sweep.given_up.is_empty() {
+            sweep.place = None;
         } else if let Some(id) = id {
-            let seq = seq_of(&id).filter(|seq| dead.is_some_and(|dead| dead.numbers().contains(*seq)));
-            let seq = seq.ok_or_else(|| {
-                ErrorCode::MessageNotFound.because(format!("{id} is no dead letter of {}", channel.name()))
+            let is_dead = |seq: &Seq| place.is_some() && dead.is_some_and(|dead| dead.numbers().contains(*seq));
+            let seq = seq_of(&id).filter(is_dead).ok_or_else(|| {
+                let noun = if is_only_given_up {
+                    "given-up message"
+                } else {
+                    "dead letter"
+                };
+                ErrorCode::MessageNotFound.because(format!("{id} is no {noun} of {}", channel.name()))
             })?;
             let view = channel.view().and_then(|view| leader.dispatcher.channels().get(view));
             if view.is_some_and(|view| view.in_flight.contains_key(&seq)) {
@@ -97,9 +112,11 @@ impl Sweep {
         }
         let Some(bound) = bound else { return Ok(sweep) };
         let forgotten = || ErrorCode::Changed.because("the topic's leader does not know the preview any more");
-        sweep.excluded = leader.dry_runs.get(bound.spared).ok_or_else(forgotten)?;
+        let dry_run = leader.dry_runs.get(bound.spared).ok_or_else(forgotten)?;
+        sweep.given_up.keep_to(&dry_run);
+        sweep.excluded = dry_run.left_out;
         sweep.end = sweep.end.min(Seq::new(bound.end));
-        if let Some(dead) = dead.filter(|_| kind != SweepKind::Drop) {
+        if let Some(dead) = dead.filter(|_| kind != SweepKind::Drop && sweep.place.is_some()) {
             let later = dead.died_since(bound.deaths);
             let later =
                 later.ok_or_else(|| ErrorCode::Changed.because("too many messages have died since the preview"))?;
@@ -112,29 +129,27 @@ impl Sweep {
     fn left_out(&self, place: &Channel, leader: &Leader<'_>) -> SeqSet {
         let id = place.incarnation();
         let mut left_out = self.excluded.clone();
-        let held = leader
-            .dispatcher
-            .channels()
-            .get(id)
-            .into_iter()
-            .flat_map(|served| served.in_flight.keys().copied());
-        held.chain(leader.pipeline.leaving(id))
-            .for_each(|seq| _ = left_out.add(seq));
+        left_out.append(&leader.held(id));
         leader
             .topic
             .state
             .dead_letters(place)
             .iter()
             .for_each(|dead| left_out.append(dead.numbers()));
-        if self.kind == SweepKind::Drop {
-            for seq in leader.topic.state.given_up().listed_from(id, Seq::default()) {
-                left_out.add(seq);
-            }
+        if self.kind == SweepKind::Drop
+            && let Some(given_up) = leader.topic.state.given_up().of(id)
+        {
+            left_out.append(given_up);
         }
         left_out
     }
 
-    fn numbers<'a>(&'a self, place: &'a Channel, left_out: &'a SeqSet) -> impl Iterator<Item = Seq> + use<'a> {
+    fn numbers<'a>(
+        &'a self,
+        place: &'a Channel,
+        left_out: &'a SeqSet,
+        count_max: u64,
+    ) -> impl Iterator<Item = Seq> + use<'a> {
         let (mut from, end) = (self.from, self.end);
         let unfinished = std::iter::from_fn(move || {
             let next = match &self.only {
@@ -147,16 +162,27 @@ impl Sweep {
         });
         unfinished
             .filter(|seq| !left_out.contains(*seq))
-            .take(usize::try_from(self.left).unwrap_or(usize::MAX))
+            .take(usize::try_from(count_max).unwrap_or(usize::MAX))
     }
 
     /// What all its events would do now. Completes the bound that keeps a later sweep to that.
     pub(super) fn foresee(&self, bound: &mut Bound, leader: &mut Leader<'_>) -> Impact {
-        let Some(place) = self.place.and_then(|place| leader.topic.state.channel(place)) else {
-            return Impact::default();
+        let given_up = self.given_up.oldest(self.left, leader);
+        let of_given_up = Impact {
+            messages: given_up.len(),
+            ..Impact::default()
         };
-        let left_out = self.left_out(place, leader);
-        let first = self.numbers(place, &left_out).next().unwrap_or_default();
+        let mut dry_run = DryRun {
+            left_out: SeqSet::default(),
+            given_up,
+            given_up_total: leader.topic.state.given_up().total(),
+        };
+        let Some(place) = self.place.and_then(|place| leader.topic.state.channel(place)) else {
+            bound.spared = leader.dry_runs.remember(leader.topic.term, dry_run);
+            return of_given_up;
+        };
+        let (left_out, left) = (self.left_out(place, leader), self.left - of_given_up.messages);
+        let first = self.numbers(place, &left_out, left).next().unwrap_or_default();
         let (messages, end) = if self.kind == SweepKind::Drop {
             // A backlog can be too long to walk through in one step.
             let staying = left_out
@@ -164,13 +190,14 @@ impl Sweep {
                 .filter(|seq| *seq < self.end && !place.is_finished(*seq));
             (place.unfinished_below(self.end) - staying.count() as u64, self.end)
         } else {
-            self.numbers(place, &left_out)
+            self.numbers(place, &left_out, left)
                 .fold((0, first), |(count, _), seq| (count + 1, seq.next()))
         };
         (bound.end, bound.deaths) = (end.get(), place.as_view().map_or(0, |dead| dead.total()));
-        bound.spared = leader.dry_runs.remember(leader.topic.term, left_out);
+        dry_run.left_out = left_out;
+        bound.spared = leader.dry_runs.remember(leader.topic.term, dry_run);
         Impact {
-            messages,
+            messages: messages + of_given_up.messages,
             first,
             end,
             ..Impact::default()
@@ -187,9 +214,39 @@ impl Sweep {
 
     /// The next event, and whether it is the last; `None` if no message is left.
     pub(super) fn next(&mut self, leader: &Leader<'_>) -> Option<(Event, bool)> {
+        self.next_of_given_up(leader)
+            .or_else(|| self.next_of_unfinished(leader))
+    }
+
+    fn next_of_given_up(&mut self, leader: &Leader<'_>) -> Option<(Event, bool)> {
+        let (channel, state) = (self.channel, &leader.topic.state);
+        let mut count_max = self.left.min(EVENT_MESSAGES_MAX as u64);
+        if self.kind == SweepKind::Redrive {
+            // Each becomes a retry, and the state remembers only so many.
+            let requeued_max = leader.context.settings.limits.requeued_max;
+            count_max = count_max.min(requeued_max.saturating_sub(state.usage().exceptions));
+        }
+        let taken = self.given_up.take(count_max, leader);
+        if taken.is_empty() {
+            return None;
+        }
+        self.left -= taken.len();
+        let ranges = taken.ranges().collect();
+        let event = if self.kind == SweepKind::Redrive {
+            Event::Revive { channel, ranges }
+        } else {
+            Event::DiscardGivenUp { channel, ranges }
+        };
+        Some((
+            event,
+            self.left == 0 || self.given_up.is_empty() && self.place.is_none(),
+        ))
+    }
+
+    fn next_of_unfinished(&mut self, leader: &Leader<'_>) -> Option<(Event, bool)> {
         let place = leader.topic.state.channel(self.place?)?;
         let (left_out, mut chosen) = (self.left_out(place, leader), SeqSet::default());
-        let mut numbers = self.numbers(place, &left_out);
+        let mut numbers = self.numbers(place, &left_out, self.left);
         numbers
             .by_ref()
             .take(EVENT_MESSAGES_MAX)

@@ -146,6 +146,9 @@ fn publish_refusal(publish: &Publish, shared: &Shared<'_>) -> Option<PublishErro
     if shared.context.space != SpaceState::Ok && !uses_reserve {
         return Some(PublishError::DiskFull);
     }
+    if shared.topic.state.given_up().number_bytes() > shared.context.settings.limits.given_up_bytes_max {
+        return Some(PublishError::TooManyGivenUp);
+    }
     if let Some(why) = publish.only.as_ref().and_then(|only| refusal_for_one(only, shared)) {
         return Some(why);
     }

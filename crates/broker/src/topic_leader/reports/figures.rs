@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_api::Timestamp;
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_topic::{Channel, Seq};
+use nsquorum_topic::Seq;
 
 use super::Reports;
 use super::oldest::LOOKED_AT_MAX;
@@ -16,15 +16,6 @@ use crate::topic_leader::delivery::ServedChannel;
 
 /// Consumers of a channel of which the oldest message is told.
 const HOLDERS_MAX: usize = 200;
-
-/// With dead letters, clients are never shown a sixth attempt.
-fn may_be_given_up(channel: &Channel, served: &ServedChannel) -> bool {
-    if !channel.takes_settings() || channel.view().is_some() {
-        return false;
-    }
-    let mut consumers = served.consumers.iter().take(HOLDERS_MAX);
-    consumers.any(|(_, consumer)| consumer.options.client.library_with_limit().is_some())
-}
 
 impl Reports<'_> {
     /// `wall` is what the nodes' clocks show `now`.
@@ -56,6 +47,7 @@ impl Reports<'_> {
                 0 => [Oldest::Nothing; 2],
                 _ => self.oldest(channel, served, (clock, wall)),
             };
+            let given_up = state.given_up().count_of(channel.incarnation());
             Some(ChannelFigures {
                 name: stats.name.to_string(),
                 incarnation: channel.incarnation().get(),
@@ -63,7 +55,7 @@ impl Reports<'_> {
                 waiting: stats.depth,
                 in_flight: stats.in_flight_count,
                 deferred: stats.deferred_count,
-                dead: dead.map_or(0, |dead| dead.len()),
+                dead: dead.map_or(0, |dead| dead.len()) + given_up,
                 parked,
                 may_have_more_parked: dead.is_some_and(|dead| !dead.is_empty())
                     && stats.depth > parked
@@ -76,8 +68,7 @@ impl Reports<'_> {
                 is_limited: stats.depth > stats.blocked_count.unwrap_or(0)
                     && (is_at_limit || rules.rate.and(served.pace.resumes_at).is_some()),
                 withdrawn: channel.withdrawn().len(),
-                given_up: Some(state.given_up().count_of(channel.incarnation()) as u64).filter(|count| *count > 0),
-                may_be_given_up: may_be_given_up(channel, served),
+                given_up: Some(given_up).filter(|count| *count > 0),
                 is_full: served.queue.is_full(),
                 consumers: stats.consumer_count,
                 consumer: consumer.map(|(_, consumer)| consumer.options.client.name().to_owned()),

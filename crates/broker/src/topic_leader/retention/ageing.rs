@@ -36,9 +36,7 @@ impl Ageing {
     pub(super) fn due_at(&self, topic: &ServedTopic) -> Option<Monotonic> {
         let first_pause = self.first_pause?;
         let state = &topic.state;
-        let has_ageing = state.kept_from() < state.next_seq()
-            || state.given_up().count() > 0
-            || !state.copies().numbers().is_empty();
+        let has_ageing = state.kept_from() < state.next_seq() || !state.copies().numbers().is_empty();
         let led_for = Duration::from_nanos(state.time().get().saturating_sub(self.led_since.get()));
         let pause = first_pause.max(led_for / LOST_PART);
         let is_under_way = self.proposed_at > state.time();

@@ -55,8 +55,6 @@ pub(in crate::topic_leader) struct Compaction {
     look_every: Duration,
     /// Whether the log was looked at since something was applied.
     is_looked_at: bool,
-    /// Whether the last look has tried every rewrite, and begun none.
-    was_look_in_vain: bool,
     next_look: Monotonic,
     /// Bytes of new messages since the last look. A log that grows fast is looked at before `next_look`.
     bytes_since_look: u64,
@@ -142,30 +140,6 @@ impl Compaction {
         self.sizes.total()
     }
 
-    /// About how many bytes of log only given-up messages need.
-    pub(super) fn given_up_bytes(&self, state: &TopicState) -> u64 {
-        let floor = state.queue.purge_floor();
-        let unfinished = state.retained.iter().filter(|part| part.range.last() >= floor);
-        let first_needed = unfinished
-            .map(|part| part.index)
-            .chain(state.first_needed_point().map(|point| point.index))
-            .min();
-        let Some(first_needed) = first_needed else {
-            return self.sizes.total();
-        };
-        let is_listed = |part: &RetainedPart| state.given_up().numbers().count_in(part.range) > 0;
-        let later = state
-            .retained
-            .iter()
-            .filter(|part| part.index >= first_needed && is_listed(part));
-        self.sizes.before_entry(first_needed) + later.map(|part| part.given_up_bytes).sum::<u64>()
-    }
-
-    /// Whether it has looked at the log as it is now, and found no rewrite that pays.
-    pub(super) fn has_nothing_to_write(&self) -> bool {
-        self.run.is_none() && self.is_looked_at && self.was_look_in_vain
-    }
-
     pub(in crate::topic_leader) fn new(state: &TopicState, limits: &LeaderLimits) -> Self {
         let bytes_min = bytes_min(state, limits);
         Self {
@@ -173,7 +147,6 @@ impl Compaction {
             bytes_min,
             look_every: limits.retain_look_every,
             is_looked_at: false,
-            was_look_in_vain: false,
             next_look: Monotonic::START,
             bytes_since_look: 0,
             run: None,
@@ -252,7 +225,6 @@ impl Compaction {
                     .or_else(|| self.below_size_limit(state))
             }
         };
-        self.was_look_in_vain = worth.is_none() && closing.is_none();
         let Some(Rewrite {
             range,
             wanted,
@@ -271,7 +243,6 @@ impl Compaction {
         self.run = Some(Run {
             from: range.first(),
             end: range.last().next(),
-            // A rewrite for room has weighed only unfinished messages, but given-up ones must come along.
             wanted: state.needed_within(range),
             found: BTreeMap::new(),
             stage: Stage::Ready,

@@ -114,13 +114,6 @@ impl LogSizes {
         }
     }
 
-    /// Bytes of the log before an entry.
-    pub(super) fn before_entry(&self, index: LogIndex) -> u64 {
-        let place = self.marks.partition_point(|mark| mark.index <= index);
-        let before = |place: usize| self.marks.get(place).map_or(0, |mark| mark.before.all);
-        before(place.saturating_sub(1)) - before(0)
-    }
-
     /// The highest known number that has at least so many bytes of log from it on.
     pub(super) fn with_bytes_behind(&self, bytes: u64) -> Option<Seq> {
         let place = self

@@ -2,7 +2,7 @@
 //!
 //! It may change the pipeline and the outputs. It deletes nothing: each replica does that in
 //! `consensus::group::purging`, once the state needs the log no more.
-//! - [`expiry`] releases kept messages that have had their time, and [`forgetting`] given-up ones.
+//! - [`expiry`] releases kept messages that have had their time.
 //! - [`compaction`] writes old unfinished messages into the log again, so that they keep no old log. [`log_sizes`]
 //!   knows how much that frees, [`rewrite`] whether it pays, and [`size_limit`] whether it makes room below
 //!   `max_bytes`.
@@ -11,7 +11,6 @@
 mod ageing;
 mod compaction;
 mod expiry;
-mod forgetting;
 mod log_sizes;
 mod rewrite;
 mod size_limit;
@@ -26,7 +25,6 @@ use nsquorum_topic::{BatchView, Event, SeqRange, TopicState};
 use self::ageing::Ageing;
 use self::compaction::{Compaction, NextStep};
 use self::expiry::Expiry;
-use self::forgetting::Forgetting;
 use self::log_sizes::LogBytes;
 use self::sweeping::Sweeping;
 use super::outputs::{LeaderOutput, LeadershipEnd};
@@ -39,7 +37,6 @@ use crate::topic_shared::topic_context::LeaderLimits;
 pub(super) struct Retention {
     compaction: Compaction,
     expiry: Expiry,
-    forgetting: Forgetting,
     sweeping: Sweeping,
     ageing: Ageing,
 }
@@ -49,7 +46,6 @@ impl Retention {
         Self {
             compaction: Compaction::new(state, limits),
             expiry: Expiry::default(),
-            forgetting: Forgetting::new(state),
             sweeping: Sweeping::new(limits.erase_within),
             ageing: Ageing::new(state, limits.erase_within),
         }
@@ -72,14 +68,12 @@ impl Retention {
         self.compact(shared, now);
         self.ageing.step(shared, now);
         self.expiry.step(shared.topic, shared.pipeline, now);
-        self.forgetting.step(&self.compaction, shared, now);
     }
 
     pub(super) fn wake_at(&self, topic: &ServedTopic) -> Option<Monotonic> {
         [
             self.compaction.next_look(),
             self.expiry.due_at(topic),
-            self.forgetting.due_at(topic),
             self.sweeping.due_at(topic),
             self.ageing.due_at(topic),
         ]
@@ -94,12 +88,8 @@ impl Retention {
         if shared.context.space == SpaceState::RefuseAll {
             return self.compaction.put_off(now);
         }
-        let mut limits = shared.context.settings.limits;
-        if shared.context.space != SpaceState::Ok && topic.state.given_up().count() > 0 {
-            // Even a short log is written again before given-up messages are forgotten for its sake.
-            limits.retain_bytes_min = limits.retain_bytes_min.min(forgetting::BYTES_ON_FULL_DISK);
-        }
-        self.compaction.follow_settings(&topic.state, &limits);
+        self.compaction
+            .follow_settings(&topic.state, &shared.context.settings.limits);
         if self.compaction.next_look().is_some_and(|at| at <= now) {
             self.compaction.look(&topic.state, &shared.context.node_runs, now);
         }

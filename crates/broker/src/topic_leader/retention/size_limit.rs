@@ -12,17 +12,13 @@ pub(super) fn rewrite_for_room(state: &TopicState, part_counts: &BTreeMap<Seq, u
     let max_bytes = state.settings().max_bytes()?;
     let is_full = state.needed_bytes() >= max_bytes;
     let end = end_before_backlog(state)?;
-    let range = SeqRange::until(state.queue.purge_floor().min(state.original_from()), end)?;
-    // Given-up messages do not count for the limit, so the test ignores them. They are written only when it is near.
-    if state.given_up().numbers().count_in(range) > 0 && state.needed_bytes() < max_bytes / 2 {
-        return None;
-    }
-    let wanted = state.queue.unfinished_within(range);
+    let range = SeqRange::until(state.stored_floor().min(state.original_from()), end)?;
+    let wanted = state.needed_within(range);
     let mut old_bytes = 0;
     // If each message has the average size of those that were stored with it.
     let mut written = 0;
     for part in state.retained.iter().filter(|part| part.range.last() >= range.first()) {
-        let bytes = part.bytes.saturating_sub(part.given_up_bytes);
+        let bytes = part.bytes;
         let count = part_counts.get(&part.range.last()).copied();
         old_bytes += bytes;
         written += share(bytes, wanted.count_in(part.range), count.unwrap_or(part.range.count()));

@@ -85,6 +85,7 @@ mod tests {
         let mut expected = ServeArgs {
             neighbours: nsquorum_storage::Neighbours::Allowed,
             peer_address: Some(String::new()),
+            consumer_drain: std::time::Duration::ZERO,
             log_style: nsquorum_node::cli::log_lines::LogStyle::Go {
                 prefix: "[nsqd] ".to_owned(),
             },

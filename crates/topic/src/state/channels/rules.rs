@@ -42,6 +42,11 @@ impl Channels {
         Ok(source)
     }
 
+    /// Whether this name, which no channel has, is that of a view, and would become an ordinary channel.
+    pub fn lacks_dead_letters_for(&self, name: &ChannelName) -> bool {
+        name.as_str().ends_with(VIEW_SUFFIX) && self.rules_for(name).max_attempts.is_none()
+    }
+
     /// Whether a view of dead letters had this name, and a new channel of the name would get all messages.
     pub fn is_ended_view(&self, name: &ChannelName) -> bool {
         self.ended_views.contains(name) && self.rules_for(name).max_attempts.is_none()

@@ -51,7 +51,9 @@ impl Queue {
                     wall_time: step.wall_time,
                     failure,
                 };
-                self.given_up.add(id, finish);
+                if !channel.rules().drops_given_up {
+                    self.given_up.add(id, finish, step.keeps_all_given_up());
+                }
                 numbers.add(seq);
             }
         }
@@ -64,7 +66,7 @@ impl Queue {
     /// The channels that list this message.
     pub fn given_up_in(&self, seq: Seq) -> impl Iterator<Item = ChannelIncarnation> + '_ {
         let channels = self.channels.iter().map(Channel::incarnation);
-        channels.filter(move |id| self.given_up.get(*id, seq).is_some())
+        channels.filter(move |id| self.given_up.contains(*id, seq))
     }
 
     pub(crate) fn revive(&mut self, channel: ChannelIncarnation, ranges: &[SeqRange], step: &mut Step<'_>) {
@@ -99,9 +101,9 @@ impl Queue {
     }
 
     pub(super) fn has_consistent_given_up(&self) -> bool {
-        self.given_up.is_consistent(|channel, seq| {
-            let found = self.channels.get(channel);
-            seq < self.readable_end() && found.is_some_and(|found| found.takes_settings() && found.is_finished(seq))
+        self.given_up.is_consistent(|channel, numbers| {
+            let has_finished = |found: &Channel| found.takes_settings() && found.unfinished_among(numbers) == 0;
+            numbers.last() < Some(self.readable_end()) && self.channels.get(channel).is_some_and(has_finished)
         })
     }
 }

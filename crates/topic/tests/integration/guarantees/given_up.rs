@@ -56,20 +56,41 @@ fn only_a_consumers_sixth_fin_is_listed_and_a_rewrite_must_carry_it() {
     assert_eq!(listed(&topic, "billing"), [2]);
     assert!(!topic.retain(2, 4, &[]));
     assert!(topic.retain(2, 4, &[2]));
-    assert_eq!(topic.state.needed_bytes(), 0);
+    assert!(topic.state.needed_bytes() > 0);
     topic.events(&[Event::DeleteChannel { channel }]);
     assert_eq!(topic.state.stored_floor(), Seq::new(5));
 }
 
 #[test]
-fn the_longest_list_loses_its_oldest() {
+fn below_level_17_the_longest_list_loses_its_oldest() {
     let last = GIVEN_UP_MAX as u64 + 5;
     let mut topic = topic("", last as usize);
     give_up(&mut topic, "archive", 1, 2);
     give_up(&mut topic, "billing", 1, last);
     assert_eq!(listed(&topic, "archive"), [1, 2]);
     assert_eq!(listed(&topic, "billing"), Vec::from_iter(8..=last));
-    assert_eq!(topic.state.given_up().forgotten(), 7);
+}
+
+#[test]
+fn all_stay_and_only_the_newest_are_described() {
+    let last = GIVEN_UP_MAX as u64 + 5;
+    let mut topic = topic("", last as usize);
+    give_up(&mut topic, "archive", 1, 2);
+    topic.level = FeatureLevel::CURRENT;
+    give_up(&mut topic, "billing", 1, last);
+    assert_eq!(listed(&topic, "archive"), [1, 2]);
+    assert_eq!(listed(&topic, "billing"), Vec::from_iter(1..=last));
+    let (given_up, billing) = (topic.state.given_up(), topic.id("billing"));
+    assert!(given_up.get(billing, Seq::new(7)).is_none() && given_up.get(billing, Seq::new(8)).is_some());
+    let decoded = nsquorum_topic::TopicState::decode(&topic.state.encode()).unwrap();
+    assert_eq!(decoded.given_up(), given_up);
+    let ranges = vec![range(1, 9)];
+    topic.events(&[Event::DiscardGivenUp {
+        channel: billing,
+        ranges,
+    }]);
+    assert_eq!(listed(&topic, "billing"), Vec::from_iter(10..=last));
+    assert_eq!(topic.state.given_up().numbers().len(), last - 7);
 }
 
 #[test]

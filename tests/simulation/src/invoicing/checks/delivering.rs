@@ -14,8 +14,8 @@ use super::{Evidence, Verdict};
 use crate::invoicing::record::{Moment, Received, Removal};
 use crate::records::journal::{Fate, source_of};
 
-/// go-nsq and pynsq drop a message that shows more.
-const SHOWN_ATTEMPTS_MAX: u16 = 5;
+/// Where a client must not give a message up, whatever its limit above 1 is.
+const SHOWN_ATTEMPTS_MAX: u16 = 2;
 
 /// The messages of each order key.
 type Lines = BTreeMap<Option<u64>, Vec<Seq>>;
@@ -79,7 +79,7 @@ impl Evidence<'_> {
             "delivered under the number of another message"
         } else if !is_view && token.seq < *begin {
             "delivered although the channel begins behind it"
-        } else if limit.is_some() && received.shown_attempts > shown_max {
+        } else if (limit.is_some() || self.ordered(token.channel).is_some()) && received.shown_attempts > shown_max {
             "too many attempts are shown"
         } else if !is_view && limit.is_some_and(|limit| token.attempts.get() > limit) {
             "delivered beyond max_attempts"

@@ -29,7 +29,7 @@ mod workers;
 use std::collections::btree_map::Entry;
 
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, GIVEN_UP_MAX, Seq, SeqSet, TopicState};
+use nsquorum_topic::{Channel, Seq, SeqSet, TopicState};
 
 use self::in_flight::MessagesInFlight;
 use self::pace::Pace;
@@ -116,7 +116,7 @@ impl ServedChannel {
         // The keys of unread messages are not known yet.
         let unread = self.in_flight.range(self.queue.unread_from()..).map(|(seq, _)| *seq);
         // Only other redriven messages can stand between this one and the one in flight.
-        let of_its_key = self.queue.numbers_behind(seq).take(GIVEN_UP_MAX);
+        let of_its_key = self.queue.numbers_behind(seq).take(channel.exceptions().len() + 1);
         let mut suspects = unread.chain(of_its_key.filter(|later| self.in_flight.contains_key(later)));
         suspects.any(|later| !channel.is_finished(later))
     }

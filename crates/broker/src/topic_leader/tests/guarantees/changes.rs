@@ -208,7 +208,7 @@ fn an_ended_view_becomes_an_ordinary_channel_only_on_request() {
     }
     rig.change(TopicChange::CreateChannel(channel("billing.dead")), once(4))
         .unwrap();
-    assert!(subscribes(&mut rig, "billing.dead") && subscribes(&mut rig, "other.dead"));
+    assert!(subscribes(&mut rig, "billing.dead"));
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn with_dead(count: u64) -> (Rig, usize) {
 }
 
 #[test]
-fn a_message_gets_all_its_attempts_and_clients_see_five_at_most() {
+fn a_message_gets_all_its_attempts_and_clients_see_two_at_most() {
     let mut rig = Rig::new("max_attempts=7");
     let (worker, view) = (rig.subscribe("billing", 1), rig.subscribe("billing.dead", 1));
     rig.publish("a");
@@ -42,7 +42,7 @@ fn a_message_gets_all_its_attempts_and_clients_see_five_at_most() {
         shown.push(rig.consumers[worker].held[0].shown_attempts().get());
         rig.end(worker, 1, outcome);
     }
-    assert_eq!(shown, [1, 2, 3, 4, 5, 5, 5]);
+    assert_eq!(shown, [1, 2, 2, 2, 2, 2, 2]);
     assert_eq!(rig.held(worker), NOTHING);
     rig.end(view, 1, REQ);
     assert_eq!(rig.consumers[view].held[0].shown_attempts().get(), 1);

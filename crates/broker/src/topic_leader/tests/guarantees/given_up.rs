@@ -1,10 +1,12 @@
-//! What a client finishes at the sixth delivery can be brought back, within bounds.
+//! What a client finishes at the sixth delivery stays among the dead letters.
 
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, Selection, TopicChange};
+use nsquorum_ids::FeatureLevel;
 use nsquorum_storage::SpaceState;
 
 use super::rig::{NOTHING, ORDER, REQ, Rig};
 use crate::consuming::leases::{DeliveryToken, LeaseOutcome};
+use crate::publishing::publish::PublishError;
 use crate::topic_leader::tests::channel;
 use crate::topic_shared::topic_context::LeaderLimits;
 
@@ -38,15 +40,6 @@ fn pass_traffic(rig: &mut Rig, worker: usize, count: usize) {
         rig.finish(worker, seq);
         rig.pass_ms(300);
     }
-}
-
-fn with_small_bounds() -> Rig {
-    let limits = LeaderLimits {
-        retain_bytes_min: 512 << 10,
-        given_up_bytes_max: 2 << 20,
-        ..LeaderLimits::default()
-    };
-    Rig::with("", limits, 4 << 20)
 }
 
 #[test]
@@ -129,7 +122,7 @@ fn a_redriven_message_does_not_wait_for_other_keys() {
 }
 
 #[test]
-fn a_redrive_keeps_to_its_preview_and_a_view_has_no_part_in_it() {
+fn a_redrive_keeps_to_its_preview() {
     let mut rig = Rig::new("");
     rig.publish("a b");
     let worker = rig.subscribe("billing", 2);
@@ -145,9 +138,6 @@ fn a_redrive_keeps_to_its_preview_and_a_view_has_no_part_in_it() {
     .unwrap();
     give_up(&mut rig, worker, 1);
     rig.set("max_attempts=5");
-    let refusal = redrive(&mut rig, "billing.dead", ChangeOptions::default()).unwrap_err();
-    assert_eq!(refusal.code, ErrorCode::DeadLetterChannel);
-    assert_eq!(rig.peek_ids("channel=billing.dead&state=given_up"), NOTHING);
     redrive(
         &mut rig,
         "billing",
@@ -162,79 +152,85 @@ fn a_redrive_keeps_to_its_preview_and_a_view_has_no_part_in_it() {
 }
 
 #[test]
-fn they_are_forgotten_after_a_week_under_a_leader() {
-    let mut rig = Rig::new("");
-    rig.publish("a");
-    let worker = rig.subscribe("billing", 1);
-    give_up(&mut rig, worker, 1);
-    rig.pass_ms(6 * DAY_MS);
-    rig.restart();
-    rig.pass_ms(30 * DAY_MS);
-    rig.lead_again();
-    assert_eq!(listed(&mut rig), [1]);
-    rig.pass_ms(DAY_MS);
-    assert_eq!(listed(&mut rig), NOTHING);
-}
-
-#[test]
-fn a_small_one_outlasts_any_traffic_and_large_ones_keep_to_their_bytes() {
-    let mut rig = with_small_bounds();
+fn they_outlast_time_traffic_and_a_full_disk_and_keep_no_log_around_them() {
+    let limits = LeaderLimits {
+        retain_bytes_min: 512 << 10,
+        ..LeaderLimits::default()
+    };
+    let mut rig = Rig::with("", limits, 4 << 20);
     rig.publish("a");
     let worker = rig.subscribe("billing", 1);
     give_up(&mut rig, worker, 1);
     pass_traffic(&mut rig, worker, 100);
+    assert!(rig.group.state.needed_bytes() < 1 << 20);
+    rig.roles.set_space(SpaceState::RefusePublishes);
+    rig.pass_ms(30 * DAY_MS);
     assert_eq!(listed(&mut rig), [1]);
-    for _ in 0..64 {
-        let seq = publish_large(&mut rig);
-        give_up(&mut rig, worker, seq);
-        rig.pass_ms(1100);
-    }
-    let listed = listed(&mut rig);
-    assert!((24..=33).contains(&listed.len()), "{listed:?}");
-    assert_eq!(listed.last(), Some(&165));
 }
 
 #[test]
-fn they_take_no_room_below_max_bytes_also_behind_an_old_retry() {
+fn they_are_listed_counted_redriven_and_discarded_with_the_other_dead_letters() {
+    let mut rig = Rig::new("");
+    rig.publish("a b c");
+    let worker = rig.subscribe("billing", 3);
+    give_up(&mut rig, worker, 1);
+    give_up(&mut rig, worker, 2);
+    rig.set("max_attempts=1");
+    rig.end(worker, 3, REQ);
+    assert_eq!(rig.peek_ids("channel=billing&state=dead&count=9"), [1, 2, 3]);
+    assert_eq!(listed(&mut rig), [1, 2]);
+    assert_eq!(rig.figures().channels[0].dead, 3);
+    assert_eq!(rig.count("/channel/discard?channel=billing&count=1"), 1);
+    assert_eq!(rig.count("/channel/redrive?channel=billing"), 2);
+    assert_eq!(rig.held(worker).len(), 2);
+    assert_eq!(rig.figures().channels[0].dead, 0);
+}
+
+#[test]
+fn they_count_towards_max_bytes_until_they_are_discarded() {
     let mut rig = Rig::new("max_bytes=1MiB");
-    rig.publish("old");
     let worker = rig.subscribe("billing", 1);
-    rig.end(worker, 1, LeaseOutcome::Requeued { delay_ms: 3_600_000 });
-    for _ in 0..40 {
-        let seq = publish_large(&mut rig);
-        give_up(&mut rig, worker, seq);
-        rig.pass_ms(1100);
-    }
-    pass_traffic(&mut rig, worker, 40);
-    assert_eq!(listed(&mut rig).len(), 40);
-}
-
-#[test]
-fn a_full_disk_takes_their_room() {
-    let mut rig = Rig::new("");
-    let worker = rig.subscribe("billing", 1);
-    for _ in 0..128 {
+    for _ in 0..16 {
         let seq = publish_large(&mut rig);
         give_up(&mut rig, worker, seq);
     }
-    assert_eq!(rig.group.state.given_up().count(), 128);
-    rig.roles.set_space(SpaceState::RefusePublishes);
-    rig.pass_ms(1100);
-    assert!(rig.group.state.given_up().count() <= 64);
+    assert_eq!(rig.try_publish("more", 0).err(), Some(PublishError::TopicFull));
+    assert_eq!(rig.count("/channel/discard?channel=billing&all=true"), 16);
+    rig.publish("more");
 }
 
 #[test]
-fn a_full_disk_does_not_cost_one_that_a_rewrite_can_save() {
+fn at_the_end_of_their_budget_the_topic_refuses_publishes_and_delivers_on() {
+    let limits = LeaderLimits {
+        given_up_bytes_max: 0,
+        ..LeaderLimits::default()
+    };
+    let mut rig = Rig::with("", limits, 4 << 20);
+    rig.publish("a b");
+    let worker = rig.subscribe("billing", 2);
+    give_up(&mut rig, worker, 1);
+    assert_eq!(rig.try_publish("c", 0).err(), Some(PublishError::TooManyGivenUp));
+    rig.end(worker, 2, REQ);
+    assert_eq!(rig.held(worker), [2]);
+}
+
+#[test]
+fn a_channel_may_drop_them_from_level_17_on() {
     let mut rig = Rig::new("");
+    let drop = || TopicChange::Configure {
+        channel: None,
+        settings: vec![("given_up".to_owned(), "drop".to_owned())],
+        force: false,
+    };
+    rig.roles.set_feature_level(FeatureLevel::PREVIOUS);
+    let refusal = rig.change(drop(), ChangeOptions::default()).unwrap_err();
+    assert_eq!(refusal.code, ErrorCode::UpgradeNotFinished);
+    rig.roles.set_feature_level(FeatureLevel::CURRENT);
+    rig.change(drop(), ChangeOptions::default()).unwrap();
+    rig.publish("a");
     let worker = rig.subscribe("billing", 1);
-    let seq = publish_large(&mut rig);
-    give_up(&mut rig, worker, seq);
-    pass_traffic(&mut rig, worker, 128);
-    rig.roles.set_space(SpaceState::RefusePublishes);
-    for _ in 0..5 {
-        rig.pass_ms(1100);
-    }
-    assert_eq!(listed(&mut rig), [seq]);
+    give_up(&mut rig, worker, 1);
+    assert_eq!(listed(&mut rig), NOTHING);
 }
 
 #[test]

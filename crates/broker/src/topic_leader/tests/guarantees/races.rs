@@ -56,6 +56,33 @@ fn a_channel_that_only_looks_takes_no_message_that_was_stored_just_before_it() {
 }
 
 #[test]
+fn a_channel_that_only_looks_is_never_the_first_even_of_an_empty_topic() {
+    let mut rig = without_channels();
+    let tail = rig.start_subscribe("nsquorum-tail1#ephemeral", 0);
+    rig.settle();
+    assert!(refusal_of(&mut rig, tail).contains("would consume"));
+}
+
+#[test]
+fn a_channel_that_only_looks_goes_with_the_last_other_one() {
+    let mut rig = Rig::new("");
+    rig.subscribe("nsquorum-tail1#ephemeral", 0);
+    rig.start_change("billing", TopicChange::DeleteChannel);
+    rig.settle();
+    assert_eq!(rig.group.state.channels().len(), 0);
+}
+
+#[test]
+fn a_consumer_of_dead_letters_makes_no_ordinary_channel() {
+    let mut rig = Rig::new("");
+    for name in ["billing.dead", "other.dead"] {
+        let early = rig.start_subscribe(name, 0);
+        rig.settle();
+        assert!(refusal_of(&mut rig, early).contains("names the dead letters"));
+    }
+}
+
+#[test]
 fn a_consumer_without_the_right_does_not_bring_a_deleted_channel_back() {
     let mut rig = Rig::new("");
     rig.may_not_create = true;

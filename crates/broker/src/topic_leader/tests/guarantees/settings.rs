@@ -105,6 +105,27 @@ fn a_protected_topic_keeps_its_messages() {
 }
 
 #[test]
+fn protection_allows_daily_work_and_raising_limits() {
+    let mut rig = Rig::new("protect=on&max_attempts=3&keep=1h");
+    for setting in [
+        "max_attempts=2",
+        "max_attempts=off",
+        "keep=59m",
+        "max_bytes=1GiB",
+        "order=on",
+    ] {
+        let refusal = rig.refusal(&format!("/topic/configure?rate=5/s&{setting}"));
+        assert_eq!(refusal, ErrorCode::Protected, "{setting}");
+    }
+    rig.set("rate=5/s&max_in_flight=7&fair=on&retry=1s&max_attempts=4&keep=2h");
+    rig.operate("/channel/configure?channel=billing&max_attempts=9&rate=")
+        .expect("configured");
+    let billing = rig.group.state.channels().next().expect("a channel").rules();
+    assert_eq!(billing.max_in_flight, Some(7));
+    assert_eq!(billing.max_attempts.map(|limit| limit.get()), Some(9));
+}
+
+#[test]
 fn sampling_is_refused_where_it_would_drop_what_must_not_be_lost() {
     let mut rig = Rig::new("");
     rig.operate("/channel/configure?channel=limited&max_attempts=3")
