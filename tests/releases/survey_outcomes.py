@@ -39,6 +39,5 @@ def outcomes(survey: Survey) -> None:
     survey.serve(HTTP, "nsquorum", *serve_arguments("data", TCP))
     survey.must_run("topic", "set", "g", "keep=1h", *AT_SERVER)
     give_up_messages()
-    survey.advice(HTTP, "given_up")
     survey.routes("admin outcomes", HTTP, survey_routes.OUTCOMES)
     survey.json_commands(COMMANDS, *AT_SERVER)

@@ -17,6 +17,7 @@ pub(crate) fn cause(death: &Death) -> &str {
     match death.cause.as_str() {
         "requeue" => "Failed",
         "timeout" => "Timed out",
+        "given_up" => "Given up",
         "disconnect" => "Disconnected",
         "buried" => "Buried",
         other => other,

@@ -23,8 +23,8 @@ async function givenUp({ tab, cluster }) {
 
   await tab.go("dead");
   await tab.checkAll();
-  await tab.follow(tab.page.locator('a[href*="given_up"]'));
-  await tab.sees("probably given up", `tr:has-text("${id}")`);
+  await tab.follow(tab.page.locator(`tr:has-text("${topic}") a:has-text("Review")`));
+  await tab.sees("Given up", ".tag");
   await tab.go("message", { topic, id });
   for (const words of ["attempt 5 failed", shown("why"), "probably given up", "emptied"]) {
     await tab.sees(words, ".event");

@@ -14,7 +14,7 @@ class Flag(Scene):
         self.assertNotEqual(refused.returncode, 0)
         self.assertIn("at least 1m, because all files are rewritten", refused.stderr)
 
-    def test_topic_show_adds_the_retention_period_and_the_week_of_given_up_messages(self):
+    def test_topic_show_adds_the_retention_period(self):
         def seconds(topic, field):
             return get_json(node.http, f"/api/v1/topic?topic={topic}").get(field)
 
@@ -23,6 +23,5 @@ class Flag(Scene):
         create(node, "invoices", "dedup_key=json:/number")
         until_equal(lambda: seconds("plain", "erased_within_seconds"), 7 * DAY_S)
         until_equal(lambda: seconds("invoices", "erased_within_seconds"), 15.75 * DAY_S)
-        self.assertEqual(seconds("invoices", "given_up_erased_within_seconds"), 22.75 * DAY_S)
         shown = node.ask("topic", "show", "invoices").stdout
-        self.assertRegex(shown, "erased within +16 days once finished, 23 days once given up")
+        self.assertRegex(shown, "erased within +16 days once finished")

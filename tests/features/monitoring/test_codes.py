@@ -27,7 +27,6 @@ REASONS_FOR_NO_ALERT = {
     "copies_released": "it matters only after a restore, which then raises resend_incomplete",
     "drill": "it would fire throughout every drill",
     "files_deleted": "the node has saved the files; if it could not, it raises next_start_fails",
-    "given_up": "late_finishes has the alert",
     "ignored_conflicts": "the topic's owner has chosen dedup_conflict=ignore",
     "joined_key_rules": "it is a guess about a rule that may be meant as it is",
     "key_faults": "the topic's owner has chosen to store such messages",

@@ -171,10 +171,8 @@ pub struct ActionQuery {
 impl Action {
     /// What its preview warns of, whatever it changes.
     pub fn caution(&self) -> Option<&'static str> {
-        (self.kind == ActionKind::Redrive && self.given_up).then_some(
-            "Some may have succeeded at their last attempt, and later messages may have overtaken them. Set \
-             max_attempts first: a message that crashes its consumer comes back too.",
-        )
+        (self.kind == ActionKind::Redrive && self.given_up)
+            .then_some("Some may have succeeded at their last attempt, and later messages may have overtaken them.")
     }
 
     /// An action without any field.

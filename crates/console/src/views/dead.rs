@@ -48,7 +48,7 @@ pub(super) fn channel_table(context: &Context<'_>, list: &[Channel]) -> Block {
         ];
         table.row(format!("{topic}/{name}"), row_class(channel.current), cells);
     }
-    let sentence = "There are no dead letters. A channel keeps them once its attempts have a limit:";
+    let sentence = "There are no dead letters. With a limit on its attempts, a channel sets failing messages aside:";
     Block::table_or_empty(
         table,
         sentence,
@@ -133,7 +133,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         Some(_) => Block::Row("letters", rows.collect()),
         None => messages::unfinished(&letters).unwrap_or_else(|| {
             Block::empty(
-                "No dead letter fits. A channel keeps them once its attempts have a limit:",
+                "No dead letter fits. With a limit on its attempts, a channel sets failing messages aside:",
                 &command,
             )
         }),

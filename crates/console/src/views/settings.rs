@@ -110,7 +110,7 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
     });
     let kept = match detail.kept_seconds {
         Some(seconds) => prose(&format!("for {} after publication", span_words(seconds))),
-        None => dim("until every channel has finished it, or up to a week longer if a client has given it up"),
+        None => dim("until every channel has finished it"),
     };
     let facts = vec![
         (

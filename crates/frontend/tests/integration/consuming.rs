@@ -266,7 +266,7 @@ async fn there_is_no_greatest_number_of_attempts() {
 }
 
 #[tokio::test]
-async fn who_finishes_a_message_at_its_sixth_delivery_leaves_a_dead_letter_of_which_the_status_warns() {
+async fn who_finishes_a_message_at_its_sixth_delivery_leaves_a_dead_letter() {
     let node = TestNode::start().await;
     let mut consumer = Client::subscribed(&node, "c", 1).await;
     let mut producer = Client::open(&node).await;
@@ -279,23 +279,18 @@ async fn who_finishes_a_message_at_its_sixth_delivery_leaves_a_dead_letter_of_wh
         assert_eq!(consumer.message().await, (seq, attempts, b"x".to_vec()));
         consumer.send(format!("FIN {seq:016x}\n").as_bytes()).await;
     }
-    let status = async || -> serde_json::Value {
-        let answer = request(&node, "GET", "/cluster/status", b"").await;
-        serde_json::from_str(&answer.body).expect("JSON")
-    };
-    let status = within(async {
+    let dead: serde_json::Value = within(async {
         loop {
-            let status = status().await;
-            if status["problems"] != serde_json::json!([]) {
-                return status;
+            let answer = request(&node, "GET", "/messages?topic=t&channel=c&state=dead", b"").await;
+            if !answer.body.is_empty() {
+                return serde_json::from_str(&answer.body).expect("one line of JSON");
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     })
     .await;
-    assert_eq!(status["state"], "ok", "everything works");
-    let problem = status["problems"][0].as_str().expect("a sentence");
-    assert!(problem.contains("c of topic t has dead letters (1)"), "{problem}");
+    assert_eq!(dead["id"], "0000000000000002", "{dead}");
+    assert_eq!(dead["death"]["cause"], "given_up");
 }
 
 #[tokio::test]

@@ -191,11 +191,6 @@ fn line(message: &Message) -> String {
             .as_ref()
             .map(|failure| format!("reason={:?}", failure.reason)),
     );
-    words.extend(
-        message
-            .given_up
-            .map(|at| format!("given_up={}", super::output::time(at))),
-    );
     words.extend(message.withdrawn.then(|| "withdrawn=true".to_owned()));
     words.extend(message.key_released.then(|| "key_released=true".to_owned()));
     let text = lossy_text(&message.body);

@@ -127,7 +127,7 @@ pub(super) fn settings(settings: &SettingValues) -> String {
     // Of the many settings that most channels leave alone, only these are shown at their defaults.
     let is_shown = |(name, value): &(&String, &Option<String>)| {
         ["max_attempts", "order", "protect"].contains(&name.as_str())
-            || !matches!(value.as_deref(), Some("off" | "alone"))
+            || !matches!(value.as_deref(), Some("off" | "alone" | "keep"))
     };
     visible(&settings.iter().filter(is_shown).filter_map(pair).collect::<String>()).into_owned()
 }

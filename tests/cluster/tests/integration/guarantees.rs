@@ -301,7 +301,7 @@ async fn an_operator_looks_replays_and_protects() {
     }
     must(http, "topic set invoices protect=off");
     assert_eq!(
-        must(http, "dead discard invoices billing --all"),
+        must(http, "dead discard invoices billing --all --yes"),
         "1 dead letter discarded\n"
     );
     assert_eq!(
@@ -341,9 +341,13 @@ async fn until_whole(node: &Replica) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_moved_replica_and_a_recovery_keep_settings_keys_and_dead_letters() {
-    let mut fleet = Fleet::begin_alone(Fleet::local_places(2).unwrap(), Disk::plain, &[])
-        .await
-        .unwrap();
+    let mut fleet = Fleet::begin_alone(
+        Fleet::local_places(2).unwrap(),
+        Disk::plain,
+        &["--replication-factor=1"],
+    )
+    .await
+    .unwrap();
     let [first, second] = [0, 1].map(|node| fleet.nodes[node].place().clone());
     set_up(&first.tcp(), &first.http()).await;
     fleet.start_all().unwrap();

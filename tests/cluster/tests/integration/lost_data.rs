@@ -264,13 +264,13 @@ async fn a_first_node_is_told_to_add_join_and_ends_with_an_empty_disk_whenever_i
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_node_with_an_empty_disk_joins_the_members_that_expect_it() {
     let mut fleet = grown(1, |_| {}).await;
-    let cluster = fleet.nodes[1].status().await.unwrap()["cluster"].clone();
+    let cluster = fleet.nodes[1].status().await.unwrap()["lineage"].clone();
     assert!(cluster.is_string());
     fleet.nodes[0].kill().unwrap();
     fleet.nodes[0].replace_disk().unwrap();
     fleet.nodes[0].start().unwrap();
     fleet.nodes[0].until_serving().await.unwrap();
-    assert_eq!(fleet.nodes[0].status().await.unwrap()["cluster"], cluster);
+    assert_eq!(fleet.nodes[0].status().await.unwrap()["lineage"], cluster);
     publish(&fleet.nodes[0], "to the same cluster").await;
 }
 

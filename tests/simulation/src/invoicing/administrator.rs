@@ -1,6 +1,8 @@
 //! An administrator who peeks, searches, redrives, discards, releases keys, seeks and changes limits, and tries to
 //! destroy what is protected.
 
+use std::time::Duration;
+
 use nsquorum_api::{
     ChangeOptions, Effect, Error, ErrorCode, Id, MESSAGES_MAX, Peek, Position, Selection, StateFilter, TopicChange,
 };
@@ -207,7 +209,10 @@ async fn destroy(connection: &Connection, channel: &ChannelSetup) {
         2 => TopicChange::DeleteChannel(name),
         3 => TopicChange::EmptyChannel(name),
         4 if channel.max_attempts.is_some() => TopicChange::EmptyChannel(channel.view()),
-        5 => return drop(operate(connection, configure(None, &[("keep", "9s".to_owned())])).await),
+        // Protection allows a longer `keep`.
+        5 if connection.setup.keep > Some(Duration::from_secs(9)) => {
+            return drop(operate(connection, configure(None, &[("keep", "9s".to_owned())])).await);
+        }
         _ => {
             let (channel, to, may_drop) = (name, Position::End, true);
             return drop(

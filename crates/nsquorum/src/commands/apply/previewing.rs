@@ -40,6 +40,12 @@ impl<'a> Previewer<'a> {
             return Ok(Vec::new());
         };
         let topic = &wanted.name;
+        // The nodes would allow this, but a file that is applied unasked must not open the way to losses.
+        if present.is_some_and(is_protected) && set_up.changes.iter().any(|change| change.name() == "protect") {
+            let why = format!("the topic is protected; first run `nsquorum topic set {topic} protect=off`");
+            mistakes.insert((wanted.own.line, why));
+            return Ok(Vec::new());
+        }
         let action = in_one_step(topic, set_up);
         match self.dry_run(&action).await? {
             // No node reads an action of any length.
@@ -94,6 +100,13 @@ impl<'a> Previewer<'a> {
 
 /// What the nodes say of an action.
 type DryRun = Result<Outcome, Refusal>;
+
+fn is_protected(topic: &TopicSettings) -> bool {
+    topic
+        .settings
+        .get("protect")
+        .is_some_and(|value| value.as_deref() == Some("on"))
+}
 
 /// Binds the action to its preview, or notes a mistake in this line.
 fn judge(mut action: Action, answer: DryRun, line: usize, mistakes: &mut Mistakes) -> Option<Previewed> {
