@@ -281,7 +281,9 @@ async fn who_finishes_a_message_at_its_sixth_delivery_leaves_a_dead_letter() {
     }
     let dead: serde_json::Value = within(async {
         loop {
-            let answer = request(&node, "GET", "/messages?topic=t&channel=c&state=dead", b"").await;
+            let asked = b"GET /messages?topic=t&channel=c&state=dead HTTP/1.1\r\nHost: localhost\r\n\
+                Connection: close\r\n\r\n";
+            let answer = crate::http::raw(&node, asked).await;
             if !answer.body.is_empty() {
                 return serde_json::from_str(&answer.body).expect("one line of JSON");
             }
