@@ -86,7 +86,7 @@ func (c *channel) advice(code string) string {
 		return ". Run this, but keep any max_attempts and retry that the channel has: " + command
 	case "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND":
 		return ". Check the spelling with `nsquorum channel list`. If the channel is new, run: " + command
-	case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "UNKNOWN_TOKEN":
+	case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN":
 		return fmt.Sprintf(". Use a token from: nsquorum token new NAME --consume %s/%s", c.topic, c.name)
 	}
 	return ""

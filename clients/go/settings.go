@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"strconv"
@@ -46,6 +47,7 @@ func parseNodes(config Config) ([]*node, error) {
 	}
 	hasHTTPS := strings.Contains(strings.ToLower(strings.Join(config.Servers, ",")), "https://")
 	needsScheme := hasHTTPS || config.CAFile != "" || config.CertFile != ""
+	hasToken := config.Token != "" || config.TokenFile != ""
 	var nodes []*node
 	for _, server := range config.Servers {
 		address, err := parseServer(strings.TrimSpace(server))
@@ -57,6 +59,10 @@ func parseNodes(config Config) ([]*node, error) {
 		}
 		node := &node{authority: address.Host, host: address.Hostname()}
 		node.port = valueOr(address.Port(), defaultPorts[address.Scheme])
+		if address.Scheme == "" && hasToken && !isLoopback(node.host) {
+			return nil, fmt.Errorf("the token would go to %s without TLS: write https:// and the node's HTTPS port, "+
+				"or http://%[1]s to accept clear text", net.JoinHostPort(node.host, node.port))
+		}
 		if address.Scheme == "https" {
 			node.tls = settings.Clone()
 			node.tls.ServerName = node.host
@@ -64,6 +70,10 @@ func parseNodes(config Config) ([]*node, error) {
 		nodes = append(nodes, node)
 	}
 	return nodes, nil
+}
+
+func isLoopback(host string) bool {
+	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
 func parseServer(server string) (*url.URL, error) {

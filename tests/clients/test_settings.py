@@ -1,4 +1,7 @@
-"""The libraries take every form of token, certificate, key and server list that the command takes."""
+"""The libraries take every form of token, certificate, key and server list that the command takes.
+
+They send no token over a network in clear text unasked.
+"""
 
 import functools
 import os
@@ -6,7 +9,7 @@ import unittest
 from dataclasses import dataclass, field
 
 from cluster import BINARY, Cluster, new_folder, run
-from drivers import Driver, expect, play_by_name
+from drivers import Driver, expect, play, play_by_name
 
 OTHER_FORMS = """
 umask 077
@@ -84,3 +87,34 @@ class Settings(unittest.TestCase):
                 variables = prepare(form, cluster, folder)
                 run(BINARY, "pub", topic, "x", "--header=a=b", env=os.environ | variables)
                 play_by_name(self, functools.partial(scene, variables=variables))
+
+    def test_a_token_needs_loopback_or_a_scheme(self):
+        # No client here makes a request, so none connects.
+        loopback = ["127.0.0.1", "127.255.0.9:80", "[::1]:4151", "[0:0:0:0:0:0:0:1]", "localhost", "LocalHost:4151"]
+        others = ["queue.test", "192.0.2.1", "[2001:db8::1]", "127.0.0.1.test", "127.0.0.256", "localhost.test"]
+
+        def scene(driver):
+            driver.client(servers=others)
+            driver.client(servers=loopback, token="s3cret")
+            for host in others:
+                driver.client(servers=[f"http://{host}", f"https://{host}"], token="s3cret")
+                answer = driver.begin("connect", name="bad", servers=["localhost", host], token="s3cret").take()
+                self.assertIn("write https://", expect(answer, outcome="error").detail)
+                self.assertIn(f"http://{host}:4151 to accept clear text", answer.detail)
+                self.assertNotIn("s3cret", answer.detail)
+
+        play(self, scene)
+
+    def test_a_token_from_a_file_or_variable_needs_a_scheme_too(self):
+        file = new_folder() / "token"
+        file.write_text("s3cret")
+        variables = {"NSQUORUM_SERVER": "queue.test:5151", "NSQUORUM_TOKEN_FILE": str(file)}
+
+        def scene(library):
+            driver = Driver(library, env=os.environ | variables)
+            self.addCleanup(driver.process.kill)
+            for settings in ({}, {"servers": ["queue.test:5151"], "token_file": str(file)}):
+                answer = expect(driver.begin("connect", name="bad", **settings).take(), outcome="error")
+                self.assertIn("http://queue.test:5151 to accept clear text", answer.detail)
+
+        play_by_name(self, scene)

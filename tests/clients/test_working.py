@@ -10,7 +10,7 @@ from harness.waiting import wait_for
 
 from cluster import BINARY, SLOW_RETRIES, Cluster, run, shared_cluster
 from drivers import Driver, expect, play, shared_drivers, with_each_library, with_each_library_but_go
-from proxy import Answer, HeldAnswer, Proxy, lose_answer, pass_on
+from proxy import OF_NODE, Answer, HeldAnswer, Proxy, lose_answer, pass_on
 
 
 class Working(unittest.TestCase):
@@ -195,6 +195,16 @@ class Working(unittest.TestCase):
         ]:
             end = driver.client(**cluster.settings(account)).worker(name).end.take()
             self.assertIn(command, expect(end, outcome="refused", code=code).detail)
+
+    @with_each_library
+    def test_a_machine_that_is_no_client_is_denied_with_the_nodes_explanation(self, driver, cluster):
+        error = {"message": "NOT_IN_CLIENT_NETWORKS", "detail": "add this machine to --client-networks"}
+        proxy = Proxy(cluster, "/", usual_step=Answer(401, json.dumps(error).encode(), OF_NODE))
+        stranger = driver.client(servers=[proxy.url])
+        end = stranger.worker("invoices").end.take()
+        for answer in (stranger.publish("invoices", "x"), end):
+            self.assertIn(error["detail"], expect(answer, outcome="refused", code=error["message"]).detail)
+        self.assertIn("nsquorum token new NAME --consume invoices/billing", end.detail)
 
     @with_each_library
     def test_the_advised_command_makes_a_channel_with_a_retry_schedule(self, driver, cluster):

@@ -113,7 +113,7 @@ class Channel:
             return f". Run this, but keep any max_attempts and retry that the channel has: {command}"
         if code in ("CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND"):
             return f". Check the spelling with `nsquorum channel list`. If the channel is new, run: {command}"
-        if code in ("MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "UNKNOWN_TOKEN"):
+        if code in ("MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN"):
             return f". Use a token from: nsquorum token new NAME --consume {self.full_name}"
         return ""
 

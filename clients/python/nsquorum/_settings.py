@@ -1,5 +1,6 @@
 """Where the nodes are, and how the client proves who it is."""
 
+import ipaddress
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -58,6 +59,13 @@ def split(servers: str) -> list[str]:
     return [server for server in servers.split(",") if server.strip()]
 
 
+def is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
 def parse_node(server: str, tls: Tls | None, token: Token) -> Node:
     if "@" in server:
         raise ValueError("a server's address takes no user or password: give a token")
@@ -66,6 +74,12 @@ def parse_node(server: str, tls: Tls | None, token: Token) -> Node:
         raise ValueError(f"a server is https://HOST[:PORT], http://HOST[:PORT] or HOST[:PORT], not {server!r}")
     if tls and not url.scheme:
         raise ValueError(f"with TLS settings, write https://{server} or http://{server}")
+    if token.text and not url.scheme and not is_loopback(url.hostname):
+        authority = url.netloc if url.port else f"{url.netloc}:{DEFAULT_PORTS['']}"
+        raise ValueError(
+            f"the token would go to {authority} without TLS: write https:// and the node's HTTPS port, "
+            f"or http://{authority} to accept clear text"
+        )
     return Node(
         host=url.hostname,
         port=url.port or DEFAULT_PORTS[url.scheme],

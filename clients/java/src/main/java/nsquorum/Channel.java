@@ -90,7 +90,7 @@ final class Channel {
                 ". Run: " + command + " (and add " + ADVISED_RETRY + " unless the channel has a retry schedule)";
             case "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND" ->
                 ". The name may be misspelt. If it is right, run: " + command + " " + ADVISED_RETRY;
-            case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "UNKNOWN_TOKEN" ->
+            case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN" ->
                 ". Use a token from: nsquorum token new NAME --consume " + topic + "/" + settings.channel();
             default -> "";
         };

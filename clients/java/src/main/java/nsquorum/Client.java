@@ -192,7 +192,7 @@ public final class Client implements AutoCloseable {
         public Client build() {
             boolean usesFiles = sslContext == null && (caFile != null || certFile != null);
             SSLContext tls = usesFiles ? PemFiles.context(caFile, certFile, keyFile) : sslContext;
-            List<Node> nodes = entries(servers).stream().map(url -> Node.parse(url, tls)).distinct().toList();
+            List<Node> nodes = entries(servers).stream().map(url -> Node.parse(url, tls, token)).distinct().toList();
             if (nodes.isEmpty()) {
                 throw new IllegalArgumentException(NO_SERVERS);
             }

@@ -13,8 +13,11 @@ record Node(String host, int port, SSLSocketFactory tls) {
     // java.net.URI takes no underscore in a host, and names of containers often have one.
     private static final Pattern FORM =
             Pattern.compile("(?:(?<scheme>https?)://)?(?<host>[\\w.-]+|\\[[\\p{XDigit}:.]+])(?::(?<port>\\d{1,5}))?/*");
+    // InetAddress would look a name up, and its answer may change.
+    private static final Pattern LOOPBACK =
+            Pattern.compile("(?i)localhost|127(\\.(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)){3}|\\[[0:]+:0*1]");
 
-    static Node parse(String server, SSLContext tls) {
+    static Node parse(String server, SSLContext tls, Token token) {
         if (server.contains("@")) {
             throw new IllegalArgumentException("a server's address takes no user or password: give a token");
         }
@@ -30,6 +33,11 @@ record Node(String host, int port, SSLSocketFactory tls) {
         int port = url.group("port") == null ? DEFAULT_PORTS.get(scheme) : Integer.parseInt(url.group("port"));
         if (port > 0xFFFF) {
             throw new IllegalArgumentException("the port of " + server + " is too high");
+        }
+        if (token.value() != null && scheme.isEmpty() && !LOOPBACK.matcher(url.group("host")).matches()) {
+            String authority = url.group("host") + ":" + port;
+            throw new IllegalArgumentException("the token would go to " + authority + " without TLS: write https:// "
+                    + "and the node's HTTPS port, or http://" + authority + " to accept clear text");
         }
         SSLSocketFactory sockets = null;
         if (scheme.equals("https")) {
