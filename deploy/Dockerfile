@@ -26,5 +26,5 @@ VOLUME /data
 EXPOSE 4150 4151 4160 4161 4170
 # A command that begins with /nsqd or /nsqlookupd, as for the image nsqio/nsq, runs the program under that name.
 ENTRYPOINT ["/usr/bin/nsquorum"]
-# Requests from outside of the container do not come from `local`. Who reaches its ports is decided where it is run.
-CMD ["serve", "--admin-networks=all"]
+# Whoever runs the container decides who reaches its ports. Only commands inside the container may administer.
+CMD ["serve", "--client-networks=all"]

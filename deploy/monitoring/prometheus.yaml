@@ -10,7 +10,7 @@ scrape_configs:
   # One job for each cluster, with a name that begins with "nsquorum": alerts and dashboard rely on both.
   - job_name: nsquorum
     static_configs:
-      # Every node by itself, never a load balancer.
+      # Every node by itself, never a load balancer. Without a token, Prometheus must be in their --client-networks.
       - targets: [queue1.example:4151, queue2.example:4151, queue3.example:4151]
     # With --tls-required=true, scrape port 4152 and add:
     # scheme: https

@@ -16,8 +16,8 @@ holdFeatureLevel: 0
 # A duration such as 24h: a node erases a body from its files within this time after it stops needing it. Empty is off.
 eraseWithin: ""
 
-# The cluster remembers its accounts, required TLS, audit, encryption, erasing and limits, and a pod that is weaker does
-# not serve. `helm upgrade` refuses to drop one of them. Turning this off removes no pin.
+# The cluster pins its accounts, required TLS, audit, encryption and erasing, and with this value also its limits. A pod
+# that is weaker does not serve. To make no pins, set NSQUORUM_PIN_SETTINGS to false in `env`.
 pinSettings: false
 # Removes the pins with these names, such as require-accounts, tls-required or erase-within. Empty it after the rollout.
 unpin: []
@@ -43,6 +43,10 @@ tls:
   enabled: false
   # Refuses clients without TLS.
   required: false
+
+# Required without accounts: who may publish, consume and read statistics, such as [10.244.0.0/16] or [all]. Include
+# Prometheus and the pods with a forwarding sidecar.
+clientNetworks: []
 
 accounts:
   # Every client needs a token. The key tokens of the Secret nsquorum-accounts is the whole tokens file.
@@ -160,7 +164,7 @@ serviceAccount:
   annotations: {}
 
 externalService:
-  # The Service nsquorum-external. Without accounts, anybody who reaches it can publish and consume everything.
+  # The Service nsquorum-external. Kubernetes can replace its clients' addresses, so clientNetworks cannot select them.
   enabled: false
   # LoadBalancer or NodePort.
   type: LoadBalancer

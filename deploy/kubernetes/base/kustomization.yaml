@@ -1,4 +1,4 @@
-# What one node and three have in common. Apply ../production, ../three or ../one.
+# What one node and three have in common. Use ../production, ../three or ../one, with `accounts` or `open-clients`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: nsquorum

@@ -12,7 +12,6 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: producer}
     spec:
-      enableServiceLinks: false # a Service named nsquorum would add variables that look like settings
       terminationGracePeriodSeconds: 45 # the producer's stop, and then the sidecar's drain
       securityContext:
         runAsNonRoot: true

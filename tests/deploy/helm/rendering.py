@@ -19,6 +19,7 @@ TOPICS = '[topics.invoices]\ndedup_key = "json:/number"\n'
 REQUIRED = {
     "image": {"repository": "registry.example/nsquorum", "tag": "1"},
     "storage": {"className": "fast", "size": "20Gi"},
+    "clientNetworks": ["all"],
     "secret": {"create": False},
 }
 SETTINGS = """image=registry.example/nsquorum:1

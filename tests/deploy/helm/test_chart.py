@@ -54,6 +54,7 @@ class Refusals(unittest.TestCase):
             ("pinSettings", {"pinSettings": "true"}),
             ("unpin", {"unpin": "require-accounts"}),
             ("unpin", {"unpin": ["accounts"]}),
+            ("clientNetworks", {"clientNetworks": "all"}),
             ("omitUserIds", {"omitUserIds": "false"}),
             ("enable", {"tls": {"enable": True}}),
             ("accounts", {"accounts": True}),
@@ -77,6 +78,15 @@ class Refusals(unittest.TestCase):
         self.assert_refused({"image": {"repository": ""}}, "Set image.repository")
         self.assert_refused({"storage": {"className": ""}}, "Set storage.className")
         self.assert_refused({"storage": {"size": ""}}, "Set storage.size")
+
+    def test_values_that_do_not_choose_the_clients_are_explained(self):
+        for values in [
+            {},
+            {"clientNetworks": None},  # as with --reuse-values
+            {"accounts": {"enabled": True}, "env": {"NSQUORUM_REQUIRE_ACCOUNTS": False}},
+            {"env": {"NSQUORUM_TLS_CLIENT_AUTH_POLICY": "require"}},
+        ]:
+            self.assert_refused({"clientNetworks": []} | values, r"(?s)accounts.enabled=true.*clientNetworks=\{all\}")
 
     def test_values_that_cannot_work_are_explained(self):
         self.assert_refused({"replicas": 2}, "two nodes stop while either is down")
@@ -155,6 +165,19 @@ class Values(unittest.TestCase):
             ],
             [variable for variable in variables if variable["name"] in env],
         )
+
+    def test_client_networks_become_one_variable(self):
+        variables = node_pod({"clientNetworks": ["10.244.0.0/16", "fd00::/8"]})["spec"]["containers"][0]["env"]
+        self.assertIn({"name": "NSQUORUM_CLIENT_NETWORKS", "value": "10.244.0.0/16,fd00::/8"}, variables)
+
+    def test_a_variable_can_choose_the_clients(self):
+        for name, value in [
+            ("NSQUORUM_CLIENT_NETWORKS", "all"),
+            ("NSQUORUM_AUTH_HTTP_ADDRESS", "auth:4181"),
+            ("NSQUORUM_TLS_CLIENT_AUTH_POLICY", "require-verify"),
+        ]:
+            pod = node_pod({"clientNetworks": None, "env": {name: value}})
+            self.assertIn({"name": name, "value": value}, pod["spec"]["containers"][0]["env"])
 
     def test_placement_applies_to_all_pods(self):
         placement = {"nodeSelector": {"pool": "queue"}, "tolerations": [{"key": "queue", "operator": "Exists"}]}

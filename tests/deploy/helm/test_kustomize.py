@@ -30,7 +30,8 @@ COMPONENTS = {
     "pull-secret": {"image": {"pullSecrets": ["nsquorum-pull"]}},
     "tls": {"tls": {"enabled": True}},
     "tls-required": {"tls": {"enabled": True, "required": True}},
-    "accounts": {"accounts": {"enabled": True}},
+    "accounts": {"accounts": {"enabled": True}, "clientNetworks": []},
+    "open-clients": {"clientNetworks": ["all"]},
     "encryption": {"encryption": {"enabled": True}},
     "other-secret": {"secret": {"acceptOther": True}},
     "hold-feature-level": {"holdFeatureLevel": 16},
@@ -38,6 +39,11 @@ COMPONENTS = {
 BASES = {"one": {"replicas": 1}, "three": {}}
 RESTORED_CLAIM = "PersistentVolumeClaim/data-2-nsquorum-0"
 REPLACED = {"ConfigMap/nsquorum-replaced-data", "ConfigMap/nsquorum-replaced-data-1"}
+
+
+def with_clients(components):
+    """The chart renders nothing without one of these two."""
+    return components if {"accounts", "open-clients"} & set(components) else ["open-clients", *components]
 
 
 def without_helm_details(objects):
@@ -108,7 +114,7 @@ class SameObjects(unittest.TestCase):
     maxDiff = None
 
     def assert_same(self, base, *components):
-        components = [name for name in COMPONENTS if name in components]
+        components = [name for name in COMPONENTS if name in with_clients(components)]
         values = merged({"scaleGuard": {"enabled": False}}, BASES[base], *(COMPONENTS[name] for name in components))
         with self.subTest(base=base, components=components):
             chart = without_helm_details(template(values))
@@ -131,6 +137,10 @@ class SameObjects(unittest.TestCase):
     def test_every_component_has_values(self):
         self.assertCountEqual(COMPONENTS, [folder.name for folder in (MANIFESTS / "components").iterdir()])
 
+    def test_no_base_chooses_the_clients(self):
+        for base in *BASES, "production":
+            self.assertNotIn("NSQUORUM_CLIENT_NETWORKS", yaml.safe_dump(kustomize(base, [])))
+
     def test_one_node_and_three(self):
         for base in BASES:
             self.assert_same(base)
@@ -152,6 +162,7 @@ class SameObjects(unittest.TestCase):
 
     def assert_same_in_production(self, components, values):
         """Production owns no namespace, and no claim for backups."""
+        components = with_clients(components)
         chosen = [COMPONENTS[name] for name in components if name in COMPONENTS]
         values = merged({"scaleGuard": {"enabled": False}}, PRODUCTION, *chosen, values)
         chart = without_helm_details(template(values))

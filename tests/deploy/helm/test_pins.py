@@ -64,8 +64,11 @@ class Pins(unittest.TestCase):
     def test_guards_may_stay_or_change_their_values(self):
         self.assertEqual([], dropped_pins(PINNED, PINNED | {"eraseWithin": "1d"}))
 
-    def test_without_pins_guards_may_go(self):
-        self.assertEqual([], dropped_pins(GUARDS, {}))
+    def test_by_default_only_limits_may_go(self):
+        self.assertEqual(NAMES[:-1], dropped_pins(GUARDS, {}))
+
+    def test_a_reused_false_does_not_turn_pins_off(self):
+        self.assertNotIn("NSQUORUM_PIN_SETTINGS", yaml.safe_dump(node_pod({"pinSettings": False})))
 
     def test_only_unpinned_guards_may_go(self):
         self.assertEqual(NAMES[2:], dropped_pins(PINNED | {"unpin": NAMES[:1]}, {"unpin": NAMES[1:2]}))

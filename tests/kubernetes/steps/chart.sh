@@ -219,7 +219,8 @@ step_chart_restore() {
 step_chart_one() {
     local queue=chart-one
     write_values 'replicas: 1'
-    install_chart main --create-namespace
+    refused 'Say who may publish' install_chart main --create-namespace
+    install_chart main --create-namespace --set 'clientNetworks={10.244.0.0/16}'
     healthy 1
     seq 1000 | q exec -i nsquorum-0 -- nsquorum pub ledger --lines
     upgrade_chart --set replicas=3
@@ -237,7 +238,7 @@ apply_chart() {
 
 step_chart_pins() {
     local queue=chart-pins others began
-    write_values 'pinSettings: true'
+    write_values 'clientNetworks: [all]'
     install_chart main --create-namespace --values "$chart/values-production.yaml" --set accounts.enabled=true
     healthy 3
     eventually shows require-accounts=true nsquorum status

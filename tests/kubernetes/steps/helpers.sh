@@ -70,8 +70,9 @@ plain_http() { # METHOD PATH [BODY]
         "$here/cluster" on node-1 timeout 20 bash -c "exec 5<> /dev/tcp/nsquorum.$queue/4151 && cat >&5 && cat <&5"
 }
 
-# overlay BASE COMPONENT...: writes the operator's own folder.
+# overlay BASE COMPONENT...: writes the operator's own folder. Without accounts, it admits all clients.
 overlay() {
+    [[ $* =~ accounts|open-clients ]] || set -- "$@" open-clients
     mkdir -p "$work/queue"
     cat > "$work/queue/kustomization.yaml" <<YAML
 resources: [../kubernetes/$1]

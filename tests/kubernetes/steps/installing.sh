@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The manifests by themselves, and deploy/kubernetes/three without components.
+# The manifests by themselves, and deploy/kubernetes/three with only open-clients.
 : "${here:?}" "${work:?}"
 
 # `restricted` refuses only pods. For their templates it warns.
@@ -46,8 +46,18 @@ step_manifests() {
     echo "not shown: this cluster lacks the kinds ServiceMonitor and PrometheusRule, and enforces no NetworkPolicy"
 }
 
+apply_three() {
+    mkdir -p "$work/three"
+    printf 'resources: [../kubernetes/three]\ncomponents: [../kubernetes/components/open-clients]\n' \
+        > "$work/three/kustomization.yaml"
+    kubectl apply -k "$work/three" > /dev/null
+}
+
 step_three() {
     kubectl apply -k "$work/kubernetes/three" > /dev/null
+    eventually shows NSQUORUM_CLIENT_NETWORKS k logs nsquorum-0
+    apply_three
+    k delete pods -l app.kubernetes.io/name=nsquorum > /dev/null
     k rollout status statefulset/nsquorum --timeout=180s | tail -n 1
     k exec nsquorum-0 -- nsquorum pub greetings hello
     same hello "$(k exec nsquorum-1 -- nsquorum tail greetings --channel me --consume -n 1)"
@@ -67,9 +77,10 @@ step_stranger() {
     shows '^doomed' stranger topic list
     shows '^nsquorum-2  *\(here\|up\)' stranger node list
     # A node's address gives no rights at another node. The token does.
-    local delete=(k exec nsquorum-0 -- nsquorum topic delete doomed --yes --server nsquorum-1.nsquorum-headless)
-    refused --token-file "${delete[@]}"
-    "${delete[@]}" --token-file /etc/nsquorum/token
+    local delete=(k exec nsquorum-0 -- nsquorum topic delete doomed --yes --server)
+    refused --token-file "${delete[@]}" nsquorum-1.nsquorum-headless
+    refused 'clear text' "${delete[@]}" nsquorum-1.nsquorum-headless --token-file /etc/nsquorum/token
+    "${delete[@]}" http://nsquorum-1.nsquorum-headless:4151 --token-file /etc/nsquorum/token
     eventually shows 'operator.*doomed' k exec nsquorum-0 -- nsquorum audit
 }
 
@@ -78,9 +89,9 @@ step_storage_size() {
     local before
     before=$(k get pods -o 'jsonpath={.items[*].metadata.uid}')
     setting storageSize 10Gi
-    refused 'StatefulSet.* is invalid' kubectl apply -k "$work/kubernetes/three"
+    refused 'StatefulSet.* is invalid' apply_three
     k delete statefulset nsquorum --cascade=orphan > /dev/null
-    kubectl apply -k "$work/kubernetes/three" > /dev/null
+    apply_three
     k rollout status statefulset/nsquorum --timeout=180s > /dev/null
     same "$before" "$(k get pods -o 'jsonpath={.items[*].metadata.uid}')"
 }

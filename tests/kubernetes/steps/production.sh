@@ -31,6 +31,7 @@ step_production_install() {
     restricted_namespace "$queue"
     limit_by_quota
     write_values "backup: {enabled: true, schedule: '@yearly'}
+clientNetworks: [all]
 nodes: {podTemplate: {spec: {securityContext: $user}}}
 jobs: {podTemplate: {spec: {securityContext: $user}}}
 topics: |
@@ -277,7 +278,8 @@ step_production_new_site() {
     local queue=rollback
     restricted_namespace "$queue"
     limit_by_quota
-    write_values "backup: {enabled: true, schedule: '@yearly'}"
+    write_values "backup: {enabled: true, schedule: '@yearly'}
+clientNetworks: [all]"
     install_chart main --values "$chart/values-production.yaml" --wait
     healthy 3
     publish_ledger

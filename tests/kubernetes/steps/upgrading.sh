@@ -40,7 +40,9 @@ runs_in_production() {
 step_upgrade_chart() {
     local queue=upgraded before
     restricted_namespace "$queue"
+    # The last release's program ignores the variable. This program needs it where it runs under that chart.
     quietly h install main "$previous/helm/nsquorum" --set backup.enabled=true,backup.schedule=@yearly \
+        --set env.NSQUORUM_CLIENT_NETWORKS=all \
         --set image.repository=registry.example/nsquorum,storage.className=local,storage.size=5Gi
     healthy 3
     publish_ledger
@@ -49,6 +51,7 @@ step_upgrade_chart() {
     start_clients
 
     event "the last release's chart is upgraded"
+    refused 'clientNetworks={all}' h upgrade main "$chart" --reuse-values --set env.NSQUORUM_CLIENT_NETWORKS=
     quietly h upgrade main "$chart" --reuse-values --wait
     rolled_out
     healthy 3
@@ -69,7 +72,7 @@ apply_folder() {
 resources: [../$1]
 namespace: moved
 replicas: [{name: nsquorum, count: 3}]
-components: [$(printf '../%s, ' "${@:2}")]
+components: [$(printf '../%s, ' kubernetes/components/open-clients "${@:2}")]
 patches:
 - target: {kind: CronJob}
   patch: |

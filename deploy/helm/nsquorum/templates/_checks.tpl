@@ -135,23 +135,42 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
   {{- toJson $settings }}
 {{- end }}
 
+{{/* The nodes would exit without this choice. It reads the pod, because `env` and a podTemplate can make it too. */}}
+{{- define "nsquorum.checkClients" }}
+  {{- $pod := include "nsquorum.nodeTemplate" (dict "root" . "pod" "nsquorum.nodePod") | fromYaml }}
+  {{- $settings := include "nsquorum.settingsOfPod" $pod | fromJson }}
+  {{- $verifies := eq (get $settings "tls-client-auth-policy") "require-verify" }}
+  {{- if not (or $verifies (pick $settings "client-networks" "require-accounts" "auth-http-address")) }}
+    {{- include "nsquorum.refuse" (list
+      "Say who may publish and consume. Add one of these:"
+      "  --set accounts.enabled=true              only clients with a token"
+      "  --set 'clientNetworks={10.244.0.0/16}'   everybody in these networks, which must include Prometheus"
+      "  --set 'clientNetworks={all}'             everybody who reaches the pods"
+      "If the cluster already has clients without tokens, choose clientNetworks.") }}
+  {{- end }}
+{{- end }}
+
 {{/*
 `running` is the pod template of the present StatefulSet. This notices a setting that is gone. Whether another value is
-weaker is left to the nodes.
+weaker is left to the nodes. It assumes pins also where they are turned off, because stored pins stay.
 */}}
 {{- define "nsquorum.checkPins" }}
   {{- $pod := include "nsquorum.nodeTemplate" (dict "root" .root "pod" "nsquorum.nodePod") | fromYaml }}
   {{- $old := include "nsquorum.settingsOfPod" .running | fromJson }}
   {{- $new := include "nsquorum.settingsOfPod" $pod | fromJson }}
   {{- $unpinned := concat (get $old "unpin" | splitList ",") (get $new "unpin" | splitList ",") }}
+  {{- $pinned := list "require-accounts" "auth-http-address" "tls-required" "tls-client-auth-policy" "audit-topic"
+    "encryption-key-file" "erase-within" }}
+  {{- if hasKey $old "pin-settings" }}
+    {{- $pinned = concat $pinned (list "max-msg-size" "max-body-size" "max-req-timeout" "max-msg-timeout") }}
+  {{- end }}
   {{- $dropped := list }}
-  {{- range list "require-accounts" "auth-http-address" "tls-required" "tls-client-auth-policy" "audit-topic"
-    "encryption-key-file" "erase-within" "max-msg-size" "max-body-size" "max-req-timeout" "max-msg-timeout" }}
+  {{- range $pinned }}
     {{- if and (hasKey $old .) (not (hasKey $new .)) (not (has . $unpinned)) }}
       {{- $dropped = append $dropped . }}
     {{- end }}
   {{- end }}
-  {{- if and (hasKey $old "pin-settings") $dropped }}
+  {{- if $dropped }}
     {{- include "nsquorum.refuse" (list
       (printf "These values drop settings that the cluster has pinned: %s." (join ", " $dropped))
       "To keep them, upgrade with --reset-then-reuse-values. To drop them on purpose, add:"

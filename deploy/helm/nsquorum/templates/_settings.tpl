@@ -28,6 +28,7 @@ NSQUORUM_HOLD_FEATURE_LEVEL: {value: "{{ int . }}"}
 NSQUORUM_ERASE_WITHIN: {value: {{ quote . }}}
 {{- end }}
 
+# Reused values can have false without anybody having chosen it, so false leaves the node's default.
 {{- if .Values.pinSettings }}
 NSQUORUM_PIN_SETTINGS: {value: "true"}
 {{- end }}
@@ -43,6 +44,10 @@ NSQUORUM_CONSUMER_DRAIN: {value: "{{ int . }}s"}
 {{- if (.Values.nodes).stopWaitSeconds }}
 # The stop hook has no client certificate.
 NSQUORUM_PLAIN_NODE_CHECK: {value: "true"}
+{{- end }}
+
+{{- with .Values.clientNetworks }}
+NSQUORUM_CLIENT_NETWORKS: {value: {{ join "," . | quote }}}
 {{- end }}
 
 {{- if .Values.accounts.enabled }}

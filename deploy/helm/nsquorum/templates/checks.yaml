@@ -6,6 +6,7 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "nsquorum" }}
   {{- include "nsquorum.checkPins" (dict "root" $ "running" .spec.template) }}
 {{- end }}
+{{- include "nsquorum.checkClients" . }}
 {{- include "nsquorum.checkClaims" . }}
 {{- include "nsquorum.checkGeneration" . }}
 {{- include "nsquorum.checkReplaced" . }}
