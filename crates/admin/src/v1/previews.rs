@@ -62,7 +62,7 @@ fn losses(action: &Action, effect: &Effect) -> String {
         sentence(
             effect.kept,
             "message",
-            "gives up as many as",
+            "drops as many as",
             " of the kept log, and later ones likewise",
         ),
         sentence(

@@ -94,9 +94,9 @@ pub enum PublishError {
     /// The delay is beyond the topic's `max_defer`; nothing was stored.
     #[error("the delay is longer than the topic's max_defer")]
     DeferTooLong,
-    /// A deferred duplicate of the message with this id, which a consumer holds. Some frameworks retry so, and then
+    /// A deferred duplicate of the message with this id, which a consumer may hold. Some frameworks retry so, and then
     /// finish the original. Nothing was stored.
-    #[error("a deferred duplicate of message {0}, which is in flight; retry with REQ")]
+    #[error("a deferred duplicate of message {0}, which a consumer may hold; retry with REQ")]
     DuplicateInFlight(Id),
     /// An earlier publish of its connection has failed.
     #[error("an earlier publish of the connection has failed")]

@@ -52,7 +52,7 @@ pub(crate) fn of_cluster(
         let text = format!("the metadata group waits for {voters}");
         problems.push(problem(Code::Moving, Degraded, text, "Stop no node until then."));
     }
-    if status.metadata.replicas.len() == 2 {
+    if status.metadata.replicas.len() == 2 || (status.nodes.len() == 2 && status.usual_replicas == 2) {
         let text = "the cluster works only while both of its nodes do".to_owned();
         problems.push(problem(Code::TwoNodes, Warning, text, "Add a third one."));
     }

@@ -31,7 +31,7 @@ pub(crate) async fn retire_when_sought(links: Arc<GrpcLinks>, metadata: Metadata
     if metadata.borrow().has_only_had(links.local().node) {
         let why = format!(
             "it is a cluster of one, and node {} of another cluster expects a member here; to take that member's place, \
-             start with an empty directory and --join; to keep this cluster, correct that node's addresses",
+             move this directory aside, since only it has what was published here, and start with --join; to keep this cluster, correct that node's addresses",
             by.node
         );
         // A directory that was started before may be meant to run alone, and a wrong address must not retire it.

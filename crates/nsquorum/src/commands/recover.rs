@@ -15,6 +15,8 @@ use nsquorum_storage::Identity;
 use nsquorum_verify::RECOVER_INTO;
 use serde_json::{Value, json};
 
+use super::partial::Partial;
+
 /// Flags of `recover`.
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
@@ -36,6 +38,8 @@ pub(crate) struct RecoverArgs {
     /// Do it without asking.
     #[arg(long)]
     yes: bool,
+    #[command(flatten)]
+    partial: Partial,
     #[command(flatten)]
     output: NewClusterOutput,
 }
@@ -133,7 +137,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Exit {
                 ));
             }
             output.report(&new, &topics, fields);
-            Exit::Ok
+            args.partial
+                .exit(topics.iter().all(|topic| topic.warnings().is_empty()))
         }
         Err(error) => {
             let is_begun = Identity::read(args.target()).is_ok_and(|identity| identity.unfinished.is_some());

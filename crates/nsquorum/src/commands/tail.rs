@@ -35,7 +35,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct TailArgs {
     /// The topic; created if absent.
     topic: TopicName,
-    /// The channel for --consume or --requeue; created if absent. Without one, tail takes nothing away: it shows the
+    /// The channel for --requeue, or for --consume, which creates it. Without one, tail takes nothing away: it shows the
     /// messages published from now on, or peeks while the topic has no channel.
     #[arg(value_name = "CHANNEL", group = "any_channel")]
     second_argument: Option<ChannelName>,
@@ -78,6 +78,17 @@ pub(crate) async fn run(mut args: TailArgs) -> anyhow::Result<()> {
     args.channel = args.channel.or(args.second_argument.take());
     let http = args.nodes.http()?;
     let known = announce_creation(&http, &args.topic).await;
+    // A new channel would take the messages that wait in the topic, and an ephemeral one would then drop them.
+    if let Some(channel) = args.channel.as_ref().filter(|_| args.requeue) {
+        let name = channel.as_str();
+        let is_listed = |topic: &TopicSettings| topic.channels.contains_key(name.strip_suffix(".dead").unwrap_or(name));
+        let exists = known.as_ref().map_or(!channel.is_ephemeral(), is_listed);
+        anyhow::ensure!(
+            exists,
+            "{} has no channel {channel}, and only --consume creates one",
+            args.topic
+        );
+    }
     let hint = std::io::stderr().is_terminal().then(|| hint(&args, known));
     let peek_at = match args.channel {
         Some(_) => Nodes::default(),

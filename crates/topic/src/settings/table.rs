@@ -183,7 +183,7 @@ pub(super) const PROTECT: SettingSpec = SettingSpec {
     example: "on",
     values: "`on` or `off`",
     default: "`off`",
-    meaning: "Refuse to delete, empty, seek, finish, discard, release a key and configure",
+    meaning: "Refuse to delete, empty, seek, finish, discard, release a key, and settings that can lose messages",
     guide: None,
     level: LEVEL_8,
     read: |value| read_choice(value, SWITCH).map(Setting::Protect),

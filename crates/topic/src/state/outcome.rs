@@ -195,7 +195,7 @@ pub enum Refusal {
     #[error("{0} unfinished messages lie before the target")]
     WouldDrop(u64),
     /// A schedule without a limit, on a channel or as the topic's default.
-    #[error("retry needs max_attempts {0}: without it clients drop a message at its sixth delivery")]
+    #[error("retry needs max_attempts {0}: without it no attempt is the last")]
     RetryWithoutLimit(String),
     /// A dedup key would expire before its message is due.
     #[error("dedup_window must be longer than max_defer, or a waiting message could be stored again")]

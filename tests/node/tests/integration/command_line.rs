@@ -378,6 +378,10 @@ async fn pub_names_a_duplicate_and_tail_lets_a_message_fail() {
         second.err
     );
     assert_eq!(shell.must("tail orders --channel ledger -n 2 --requeue"), "one\none\n");
+    for absent in ["legder", "look#ephemeral"] {
+        let refused = shell.run(&format!("tail orders {absent} -n 1 --requeue"));
+        assert!(refused.err.contains("only --consume creates one"));
+    }
     shell.until_shown("dead list orders ledger", id.as_str().unwrap()).await;
 }
 

@@ -153,7 +153,7 @@ impl Dispatcher {
     }
 
     /// While this is true, messages that consumers hold look as if they were waiting.
-    pub(super) const fn awaits_claims(&self) -> bool {
+    pub(in crate::topic_leader) const fn awaits_claims(&self) -> bool {
         self.awaited.is_some()
     }
 

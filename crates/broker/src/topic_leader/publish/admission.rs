@@ -76,6 +76,7 @@ impl Publishing {
         let mut known = PublishInputs {
             state,
             channels: dispatcher.channels(),
+            awaits_claims: dispatcher.awaits_claims(),
             ids: &shared.context.ids,
             gaps: &shared.context.gaps,
             age,

@@ -13,7 +13,7 @@ use nsquorum_keys::Caution;
 use nsquorum_storage::KeyRow;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
-    DedupConflict, Event, Key, KeyError, KeyFault, Keys, LogTime, MessageIds, NewMessage, NewestAccepted, Seq,
+    Channel, DedupConflict, Event, Key, KeyError, KeyFault, Keys, LogTime, MessageIds, NewMessage, NewestAccepted, Seq,
     SeqRange, SeqSet, TopicState,
 };
 
@@ -41,6 +41,8 @@ pub(in crate::topic_leader) struct Observations {
 pub(super) struct PublishInputs<'a> {
     pub(in crate::topic_leader) state: &'a TopicState,
     pub(in crate::topic_leader) channels: &'a Channels,
+    /// Whether nodes have yet to tell a new leader what their consumers hold.
+    pub(super) awaits_claims: bool,
     pub(in crate::topic_leader) ids: &'a MessageIds,
     pub(super) gaps: &'a [Gap],
     /// Of the kept log, now.
@@ -181,7 +183,7 @@ impl<'a> VerdictDraft<'a> {
             };
             is_checked &= looked_up.first.is_some();
             match self.judge_message(message, looked_up)? {
-                Fate::Duplicate(seq) | Fate::Ignored(seq) if message.defer_ms > 0 && self.is_in_flight(seq) => {
+                Fate::Duplicate(seq) | Fate::Ignored(seq) if message.defer_ms > 0 && self.may_be_held(seq) => {
                     return Ok(Err(PublishError::DuplicateInFlight(self.known.id(seq))));
                 }
                 Fate::Stored(seq) | Fate::Duplicate(seq) | Fate::Ignored(seq) => _ = first.get_or_insert(seq),
@@ -547,11 +549,15 @@ impl<'a> VerdictDraft<'a> {
         seq < state.readable_end() && state.queue.deferrals.due_of(seq).is_none()
     }
 
-    fn is_in_flight(&self, seq: Seq) -> bool {
-        self.known
-            .channels
-            .iter()
-            .any(|(_, served)| served.in_flight.contains_key(&seq))
+    /// Whether a consumer may be about to finish the message. Over HTTP a finish counts after its lease has ended, too.
+    fn may_be_held(&self, seq: Seq) -> bool {
+        self.known.channels.iter().any(|(id, served)| {
+            let unfinished = self.known.state.channel(id).filter(|channel| !channel.is_finished(seq));
+            let may_finish_late = |channel: &Channel| channel.rules().http_receive && channel.exception(seq).is_some();
+            served.in_flight.contains_key(&seq)
+                || unfinished
+                    .is_some_and(|channel| self.is_due(seq) && (self.known.awaits_claims || may_finish_late(channel)))
+        })
     }
 
     fn incident(&self, message: &NewMessage, seq: Seq) -> Incident {

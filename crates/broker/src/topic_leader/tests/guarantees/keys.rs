@@ -408,6 +408,25 @@ fn a_deferred_duplicate_of_a_message_in_flight_fails() {
 }
 
 #[test]
+fn a_deferred_duplicate_fails_while_a_new_leader_does_not_know_who_holds_the_message() {
+    let mut rig = with_other_node();
+    rig.publish("a");
+    rig.lead_again();
+    assert_eq!(rig.try_publish("a", 500), Err(PublishError::DuplicateInFlight(Id(1))));
+}
+
+#[test]
+fn a_deferred_duplicate_fails_while_a_finish_over_http_could_come_late() {
+    let mut rig = Rig::new(&format!("{DEDUP}&http_receive=on"));
+    rig.publish("a");
+    let worker = rig.subscribe("billing", 1);
+    rig.ready(worker, 0);
+    rig.end(worker, 1, REQ);
+    rig.rest();
+    assert_eq!(rig.try_publish("a", 500), Err(PublishError::DuplicateInFlight(Id(1))));
+}
+
+#[test]
 fn a_short_publish_is_judged_without_another_thread_if_memory_suffices() {
     let mut rig = Rig::new(DEDUP);
     for (words, is_cached, is_inline) in [
