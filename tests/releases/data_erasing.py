@@ -81,7 +81,7 @@ def compare(programs: Programs, case: Case, folder: Path, expected: Erasing) -> 
     nodes = Nodes(programs, case, folder, ERASE)
     wait_until_erased(folder, finished)
     nodes.end()
-    nodes = Nodes(programs, case, folder)
+    nodes = Nodes(programs, case, folder, ERASE)
     expect_equal("the needed messages", needed(nodes), expected["needed"])
     nodes.end()
     return f"{len(expected['needed'])} messages"

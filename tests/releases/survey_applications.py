@@ -73,7 +73,7 @@ def applications(survey: Survey) -> None:
     survey.stop("serve --erase-within", node)
 
     survey.json_command("restore --drill --from saved --data-path drill")
-    survey.serve(HTTP, "nsquorum", *serve_arguments("drill", TCP))
+    survey.serve(HTTP, "nsquorum", *serve_arguments("drill", TCP), "--erase-within", "7d")
     survey.routes("admin drill", HTTP, survey_routes.DRILL)
     survey.advice(HTTP, "drill")
 

@@ -83,6 +83,12 @@ impl Account {
         !self.allows(Need::Cluster)
     }
 
+    /// Whether it has a right that limits a client only where that needs an account.
+    pub fn has_rights_of_client(&self) -> bool {
+        let mut rights = self.grants.iter().map(|grant| grant.right);
+        rights.any(|right| matches!(right, Right::Publish | Right::Consume | Right::Create))
+    }
+
     /// The patterns of the topics that its rights let it read.
     pub fn readable_topics(&self) -> impl Iterator<Item = &str> {
         let reading = self.grants.iter().filter(|grant| grant.right == Right::Read);

@@ -14,12 +14,20 @@ pub struct Policy {
     pub has_auth_server: bool,
     /// If clients must show a certificate: the port where HTTP is served over TLS, or 0 if there is none.
     pub certificate_at: Option<u16>,
+    /// Whether clients may use the routes of nsqd and nsqlookupd without any proof, as under those programs.
+    pub opens_routes_of_nsq: bool,
 }
 
 impl Policy {
     /// Whether a client must show anything before it may publish.
     pub const fn demands_proof(&self) -> bool {
         self.requires_accounts || self.has_auth_server || self.certificate_at.is_some()
+    }
+
+    /// Whether this caller is a client only by an account, and as far as that allows. For any other a token neither
+    /// limits what it may do as a client, nor stands in for the auth server.
+    pub fn requires_account_of(&self, caller: &Caller<'_>) -> bool {
+        self.requires_accounts || (caller.is_outsider() && !self.has_auth_server)
     }
 }
 
@@ -37,8 +45,7 @@ pub enum Decision {
 
 /// Whether the caller may do what it needs to. Every publish comes through here, so allowing allocates nothing.
 pub fn decide(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision {
-    // Without --require-accounts a token neither limits a client nor stands in for the auth server.
-    let account = if need.is_client_operation() && !policy.requires_accounts {
+    let account = if need.is_client_operation() && !policy.requires_account_of(caller) {
         None
     } else {
         caller.account
@@ -54,7 +61,7 @@ pub fn decide(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision 
 
 /// Whether to refuse a cross-origin request. Requests for names pass, because the page cannot read the answer.
 fn is_for_foreign_page(page: Page, has_account: bool, need: Need<'_>) -> bool {
-    if need == Need::Public || need.shows_names() {
+    if matches!(need, Need::Public | Need::Lookup) || need.shows_names() {
         return false;
     }
     match page {
@@ -79,11 +86,13 @@ fn decide_for_account(policy: &Policy, caller: &Caller<'_>, account: &Account, n
 }
 
 fn decide_for_anonymous(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision {
-    if matches!(need, Need::Public | Need::OwnPage) {
+    if matches!(need, Need::Public | Need::OwnPage) || (need == Need::Lookup && policy.requires_accounts) {
         return Decision::Allow;
     }
-    // A named address stands in for an administrator's account, but never for a client's.
-    if policy.requires_accounts && (caller.trust != Trust::Named || need.is_client_operation()) {
+    if caller.has_unknown_token && !policy.has_auth_server && need != Need::Lookup {
+        return Decision::Refuse(Refusal::UnknownToken);
+    }
+    if policy.requires_accounts && !may_lack_account(caller, need) {
         let refusal = if caller.has_secret {
             Refusal::UnknownToken
         } else {
@@ -91,7 +100,18 @@ fn decide_for_anonymous(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) ->
         };
         return Decision::Refuse(refusal);
     }
-    if need.shows_names() || matches!(need, Need::Create(_)) {
+    let administers = need.shows_bodies() || need.is_change() || need == Need::Register;
+    if caller.is_outsider() {
+        return Decision::Refuse(if administers {
+            Refusal::Network
+        } else {
+            Refusal::Outsider
+        });
+    }
+    if policy.opens_routes_of_nsq && caller.uses_route_of_nsq {
+        return Decision::Allow;
+    }
+    if need.shows_names() || matches!(need, Need::Lookup | Need::Create(_)) {
         return Decision::Allow;
     }
     if need.is_client_operation() {
@@ -100,8 +120,17 @@ fn decide_for_anonymous(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) ->
     match caller.trust {
         Trust::Stranger => Decision::Refuse(Refusal::Network),
         _ if need.shows_bodies() && caller.uses_other_host => Decision::Refuse(Refusal::ForeignHost),
-        Trust::Named => Decision::Allow,
-        Trust::Nearby => decide_for_client(policy, caller, need),
+        // A revoked token must not get more than it had, so the auth server judges it.
+        Trust::Named if !caller.has_unknown_token => Decision::Allow,
+        Trust::Named | Trust::Nearby => decide_for_client(policy, caller, need),
+    }
+}
+
+/// Under `--require-accounts` a named address stands in for an administrator's account, but never for a client's.
+fn may_lack_account(caller: &Caller<'_>, need: Need<'_>) -> bool {
+    match need {
+        Need::LookupList(_) => caller.trust.max(caller.client_trust) == Trust::Named,
+        _ => caller.trust == Trust::Named && !need.is_client_operation(),
     }
 }
 

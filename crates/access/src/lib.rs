@@ -20,7 +20,7 @@ pub use caller::{Caller, Page};
 pub use decision::{Decision, Policy, decide};
 pub use grant::{Grant, MissingRight, Right};
 pub use need::{Need, Target};
-pub use networks::{InvalidNetwork, Network, ProxyAddresses, Trust};
+pub use networks::{InvalidNetwork, Network, ProxyAddresses, Trust, Whereabouts};
 pub use refusal::Refusal;
 pub use server_grants::{InvalidAnswer, ServerGrants};
 pub use sessions::{SESSION_SECONDS, SessionKey};

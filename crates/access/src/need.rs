@@ -51,8 +51,12 @@ impl From<Target<'_>> for About {
 /// What a request does, as far as access goes. Where the topic is missing, no right of an account is enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need<'a> {
-    /// Health checks and lookup.
+    /// Health checks.
     Public,
+    /// Find the producers of a topic. NSQ's consumers ask before they can show an account.
+    Lookup,
+    /// See the lookup service's list of a topic's channels or, without a topic, of all topics and nodes.
+    LookupList(Option<&'a str>),
     /// Anything that every caller may do, except a browser for a foreign page. Signing in is such a request.
     OwnPage,
     /// See the figures and settings of one topic.
@@ -93,9 +97,11 @@ impl<'a> Need<'a> {
     /// The topic and the channel that it is about.
     pub const fn target(self) -> Target<'a> {
         match self {
-            Self::Names(topic) | Self::NameList(topic) | Self::Search(topic) | Self::Publish(topic) => {
-                Target { topic, channel: None }
-            }
+            Self::Names(topic)
+            | Self::NameList(topic)
+            | Self::LookupList(topic)
+            | Self::Search(topic)
+            | Self::Publish(topic) => Target { topic, channel: None },
             Self::Bodies(target)
             | Self::Consume(target)
             | Self::Create(target)
@@ -103,6 +109,7 @@ impl<'a> Need<'a> {
             | Self::Insert(target)
             | Self::ChangeLookup(target) => target,
             Self::Public
+            | Self::Lookup
             | Self::OwnPage
             | Self::AllNames
             | Self::AllBodies
@@ -118,7 +125,10 @@ impl<'a> Need<'a> {
 
     /// Whether it shows names and numbers only.
     pub const fn shows_names(self) -> bool {
-        matches!(self, Self::Names(_) | Self::NameList(_) | Self::AllNames)
+        matches!(
+            self,
+            Self::Names(_) | Self::NameList(_) | Self::LookupList(_) | Self::AllNames
+        )
     }
 
     /// Whether it shows bodies or keys to an administrator.
@@ -145,8 +155,8 @@ impl<'a> Need<'a> {
     /// The lowest role that is enough for every topic.
     pub(crate) const fn role(self) -> Role {
         match self {
-            Self::Public | Self::OwnPage => Role::Team,
-            Self::Names(_) | Self::NameList(_) | Self::AllNames => Role::Viewer,
+            Self::Public | Self::Lookup | Self::OwnPage => Role::Team,
+            Self::Names(_) | Self::NameList(_) | Self::LookupList(_) | Self::AllNames => Role::Viewer,
             Self::Bodies(_) | Self::Search(_) | Self::AllBodies => Role::Reader,
             Self::Backup => Role::Backup,
             Self::Publish(_)

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use ipnet::IpNet;
 
-/// From where somebody may administer.
+/// From where somebody may administer, or be a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Network {
     /// This machine: `local`.
@@ -67,7 +67,7 @@ impl fmt::Display for Network {
 /// What an address is worth to a caller without an account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
-    /// It is in none of the networks, and may not administer.
+    /// It is in none of the networks.
     #[default]
     Stranger,
     /// It is covered by a word such as `local`, and may administer if it proves what all clients must.
@@ -77,14 +77,26 @@ pub enum Trust {
     Named,
 }
 
+/// Where a caller is.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Whereabouts {
+    /// `None` on a Unix socket.
+    pub ip: Option<IpAddr>,
+    /// Whether the connection comes from this machine.
+    pub is_here: bool,
+    /// Whether a proxy has passed the request on. Its visitor may be anywhere.
+    pub is_proxied: bool,
+}
+
 impl Trust {
-    /// The highest trust that `networks` give a caller. `ip` is `None` on a Unix socket. `is_member` knows the
-    /// cluster's machines.
-    pub fn of(networks: &[Network], ip: Option<IpAddr>, is_here: bool, is_member: impl Fn(IpAddr) -> bool) -> Self {
+    /// The highest trust that `networks` give a caller. `is_member` knows the cluster's machines.
+    pub fn of(networks: &[Network], caller: Whereabouts, is_member: impl Fn(IpAddr) -> bool) -> Self {
+        let ip = caller.ip;
         let covering = networks.iter().filter(|network| match network {
             Network::Addresses(addresses) => ip.is_some_and(|ip| addresses.contains(&ip)),
             Network::All => true,
-            Network::Local => is_here,
+            _ if caller.is_proxied => false,
+            Network::Local => caller.is_here,
             Network::Localhost => ip.is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST),
             Network::Cluster => ip.is_some_and(&is_member),
             Network::None => false,
@@ -171,10 +183,29 @@ impl FromStr for Network {
 mod tests {
     use super::*;
 
+    fn here(ip: &str) -> Whereabouts {
+        Whereabouts {
+            ip: ip.parse().ok(),
+            is_here: true,
+            is_proxied: false,
+        }
+    }
+
+    #[test]
+    fn only_all_and_a_written_address_cover_the_visitors_of_a_proxy() {
+        let visitor = Whereabouts {
+            is_proxied: true,
+            ..here("127.0.0.1")
+        };
+        let trust = |network: &str| Trust::of(&[network.parse().unwrap()], visitor, |_| true);
+        assert_eq!(["local", "localhost", "cluster"].map(trust), [Trust::Stranger; 3]);
+        assert_eq!(["all", "127.0.0.1"].map(trust), [Trust::Nearby, Trust::Named]);
+    }
+
     #[test]
     fn localhost_leaves_out_a_sidecar_and_spares_no_proof() {
         let networks = ["localhost".parse().unwrap()];
-        let trust = |ip: &str| Trust::of(&networks, ip.parse().ok(), true, |_| true);
+        let trust = |ip: &str| Trust::of(&networks, here(ip), |_| true);
         assert_eq!(["127.0.0.1", "::1"].map(trust), [Trust::Nearby; 2]);
         assert_eq!(["127.0.0.6", "::6", "10.0.0.5"].map(trust), [Trust::Stranger; 3]);
     }

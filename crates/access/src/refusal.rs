@@ -14,6 +14,9 @@ pub enum Refusal {
     /// Administration, from elsewhere than allowed.
     #[error("--admin-networks names who may do this")]
     Network,
+    /// A client without an account, from elsewhere than allowed.
+    #[error("this machine is not in the node's --client-networks")]
+    Outsider,
     /// A producer wants to register at the lookup service, from an address that is not enough for that.
     #[error("--admin-networks names who may register a producer")]
     Registration,
@@ -64,6 +67,7 @@ impl Refusal {
         match self {
             Self::ForeignPage => "foreign_page",
             Self::Network => "network",
+            Self::Outsider => "client_network",
             Self::Registration => "register",
             Self::NoCertificate { .. } => "certificate",
             Self::NoSecret | Self::NotAllowed => "auth",
@@ -83,6 +87,7 @@ impl Refusal {
             Self::NoCertificate { https_port: 1.. } => ErrorCode::TlsRequired,
             Self::ForeignPage => ErrorCode::ForeignPage,
             Self::Network | Self::Registration => ErrorCode::NotInAdminNetworks,
+            Self::Outsider => ErrorCode::NotInClientNetworks,
             Self::NoCertificate { .. } => ErrorCode::CertificateRequired,
             Self::Right(_) | Self::NoRightOnTopic(_) => ErrorCode::MissingRight,
             Self::UnknownToken => ErrorCode::UnknownToken,

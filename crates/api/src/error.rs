@@ -107,6 +107,8 @@ pub enum ErrorCode {
     TlsRequired,
     /// The address may not administer.
     NotInAdminNetworks,
+    /// The address may not be a client without an account.
+    NotInClientNetworks,
     /// Clients have to show a certificate.
     CertificateRequired,
     /// Clients have to show a secret.
@@ -209,6 +211,7 @@ impl ErrorCode {
             Self::LastNode | Self::ReplicaNotThere | Self::OldReplicaThere => 400,
             Self::ForeignHost
             | Self::NotInAdminNetworks
+            | Self::NotInClientNetworks
             | Self::CertificateRequired
             | Self::AuthRequired
             | Self::Unauthorized
@@ -260,6 +263,7 @@ impl ErrorCode {
                 "Show a token (--token-file), run this on the node's machine, or name this machine in the \
                  node's --admin-networks."
             }
+            Self::NotInClientNetworks => "Show a token (--token-file), or name this machine there.",
             Self::CertificateRequired => {
                 "Show one (--tls-cert, --tls-key) or a token, or name this machine in the node's --admin-networks."
             }

@@ -112,6 +112,8 @@ pub enum ProblemCode {
     ZoneMajority,
     /// Publishes of a known account were refused in the last five minutes, because it lacks a right. This is advice.
     AccountRefused,
+    /// In the last five minutes a node has refused a machine that is not in `--client-networks`. This is advice.
+    ClientRefused,
     /// A key rule looks like two rules without a comma between them. This is advice.
     JoinedKeyRules,
     /// Within the last day another program has deleted files of a node's database, which saved them. This is advice.

@@ -78,6 +78,8 @@ impl Connection {
         options: IdentifyOptions,
         credentials: &Credentials,
     ) -> Result<Self, ClientError> {
+        let peer = stream.peer_addr()?.ip();
+        let is_here = peer.is_loopback() || peer == stream.local_addr()?.ip();
         let mut outgoing = BytesMut::from(&encode::MAGIC_V2[..]);
         encode::identify(&mut outgoing, &options.body(credentials.tls.is_some()));
         let mut connection = Self {
@@ -96,6 +98,9 @@ impl Connection {
             .as_ref()
             .filter(|_| connection.settings.auth_required)
         {
+            if credentials.tls.is_none() && !credentials.allows_clear_text && !is_here {
+                return Err(ClientError::ClearSecret);
+            }
             outgoing.clear();
             encode::auth(&mut outgoing, secret.as_bytes());
             connection.exchange(&outgoing).await?;

@@ -81,6 +81,9 @@ pub enum ClientError {
     /// TLS was demanded and did not come about. A retry does not help.
     #[error("TLS: {0}")]
     Tls(Arc<io::Error>),
+    /// The server wants the secret, which was not sent for lack of TLS. A retry does not help.
+    #[error("the token would travel in clear text")]
+    ClearSecret,
     /// The server answered this very command with an error frame.
     #[error("{0}")]
     Server(ServerError),
@@ -125,7 +128,7 @@ impl ClientError {
             Self::Connect { .. } | Self::HandshakeTimeout { .. } | Self::NotSent(_) | Self::SendBufferFull { .. } => {
                 Outcome::NotDone
             }
-            Self::Handshake(_) | Self::Tls(_) | Self::Invalid(_) => Outcome::Rejected,
+            Self::Handshake(_) | Self::Tls(_) | Self::ClearSecret | Self::Invalid(_) => Outcome::Rejected,
             // NSQ's text for "could not be stored" also covers "nobody knows whether it was stored".
             Self::Server(error) => match error.code() {
                 "E_PUB_FAILED" | "E_MPUB_FAILED" | "E_DPUB_FAILED" => Outcome::Unknown,

@@ -16,6 +16,8 @@ pub struct Credentials {
     pub tls: Option<Arc<ClientConfig>>,
     /// Sent with AUTH if the server asks for that.
     pub secret: Option<String>,
+    /// Whether the secret may go to another machine without TLS.
+    pub allows_clear_text: bool,
 }
 
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Debug + Unpin + Send + Sync {}

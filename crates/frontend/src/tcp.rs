@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use nsquorum_broker::{Broker, ClientDescription};
-use nsquorum_http::{Place, Port, Socket, StopSignal};
+use nsquorum_http::{Place, Port, RemoteClient, Socket, StopSignal};
 
 use crate::busy_queue::BusyQueue;
 use crate::config::FrontendConfig;
@@ -97,6 +97,7 @@ impl TcpServer {
             metrics.connections.increment(1);
             let record = registration.record();
             let parts = ConnectionParts {
+                stranger: config.access.caller_of(&RemoteClient::of(&socket)),
                 broker,
                 config,
                 metrics: metrics.clone(),

@@ -34,7 +34,8 @@ mod tls_required;
 pub use accepting::{Port, accept};
 pub use access::{
     Access, AccessSettings, AuditEntry, Auditor, AuthServer, ClusterAccess, Holder, Occasion, Operators, Permit,
-    Recording, Reload, Session, SignOn, Tokens, account_of, client_of, names_in, refusal_response, team_of,
+    Recording, Reload, RouteOfNsq, Session, SignOn, Tokens, account_of, client_of, is_proxied, names_in,
+    refusal_response, team_of,
 };
 pub use body::{BodyError, DRAIN_BYTES_MAX, drain_time, read_body, read_body_with};
 pub use client::{ExchangeError, SMALL_ANSWER_BYTES_MAX, ServerAnswer, exchange};

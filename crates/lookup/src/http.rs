@@ -11,8 +11,8 @@ use std::sync::Arc;
 use nsquorum_access::{Refusal, Target};
 use nsquorum_broker::{Broker, Error, ErrorCode};
 use nsquorum_http::{
-    Access, AuditEntry, Effect, HttpError, Method, Query, Recording, Reply, Request, Resolution, Response, RoutedReply,
-    Service, StatusCode, names_in, refusal_response,
+    Access, AuditEntry, Effect, HttpError, Method, Query, Recording, Reply, Request, Resolution, Response, RouteOfNsq,
+    RoutedReply, Service, StatusCode, names_in, refusal_response,
 };
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::Semaphore;
@@ -254,6 +254,7 @@ impl Service for LookupFrontend {
         match ROUTER.resolve(request.method(), request.uri().path()) {
             Resolution::Endpoint(endpoint) => {
                 self.access.identify(request);
+                request.extensions_mut().insert(RouteOfNsq);
                 let names = names_in(request.uri().query());
                 let names = Target::from(&names);
                 let need = if self.is_public {

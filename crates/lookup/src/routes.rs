@@ -24,9 +24,10 @@ impl Endpoint {
     /// What it takes to ask for it. Whoever may consume has to find the producers.
     pub(crate) const fn need(self, names: Target<'_>) -> Need<'_> {
         match self {
-            Self::Ping | Self::Info | Self::Debug | Self::Lookup | Self::Topics | Self::Channels | Self::Nodes => {
-                Need::Public
-            }
+            Self::Ping => Need::Public,
+            Self::Info | Self::Lookup => Need::Lookup,
+            Self::Channels => Need::LookupList(names.topic),
+            Self::Debug | Self::Topics | Self::Nodes => Need::LookupList(None),
             Self::CreateTopic | Self::DeleteTopic | Self::TombstoneTopic => Need::ChangeLookup(names.whole_topic()),
             Self::CreateChannel | Self::DeleteChannel => Need::ChangeLookup(names),
         }

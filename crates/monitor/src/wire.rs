@@ -76,6 +76,8 @@ pub struct Vitals {
     pub saved_file: Option<String>,
     /// Known accounts whose publishes it has refused lately.
     pub refused_accounts: Vec<RefusedAccount>,
+    /// The last address that it has refused lately for not being in `--client-networks`.
+    pub refused_client: Option<String>,
     /// The shared limits of which 80% or more are used, but for its disk.
     pub near_limits: Vec<LimitUse>,
     /// Of a node with `--erase-within`.

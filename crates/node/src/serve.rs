@@ -34,6 +34,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
+use crate::checks::open_choices;
 use crate::cli::{LogFilter, ServeArgs, TlsRequirement};
 use crate::cluster::PeerSetup;
 use crate::cluster::rejoining::DamageNotes;
@@ -86,6 +87,7 @@ pub fn run(configuration: Configuration, reread: Reread, log_filter: LogFilter) 
     // Before the node may take the directory for damaged and put its data aside.
     refuse_later_release(&args.data_path)?;
     refuse_forgotten_flag(args)?;
+    open_choices::refuse_unnamed_clients(args)?;
     let keys = fitting_keys(args)?;
     // The process that has the directory usually has the ports, too, and what is wrong then is not the ports.
     DirectoryLock::refuse_held(&args.data_path)?;
@@ -204,7 +206,7 @@ async fn serve(
     let recovering = Node::open(settings, peers, &tcp.listener, description.clone(), environment);
     let node = tokio::select! {
         node = Box::pin(recovering) => node?,
-        () = signals.received() => return Ok(()),
+        () = signals.received() => return stopped_early(args),
     };
     if let Some(ending) = wait_for_pins(&mut signals, &node, args, &tcp, &gates).await {
         return node.stop().await.and(ending);
@@ -248,6 +250,17 @@ async fn serve(
     stop_serving(&node, &config.drain, stop, servers, statsd, args).await;
     stop_node(node, forwarding, args).await?;
     ending
+}
+
+/// A stop before the node has recovered. A forwarding node has not counted its backlog then.
+fn stopped_early(args: &ServeArgs) -> Result<(), Stopped> {
+    if !args.forwards() {
+        return Ok(());
+    }
+    Err(Stopped {
+        exit: args.forward_drain.map_or(Exit::Degraded, |_| Exit::Failed),
+        cause: anyhow::anyhow!("the node was still starting, so the cluster may lack messages; keep this disk"),
+    })
 }
 
 /// `None` when the node may serve. Otherwise it has to stop first, as after [`wait_for_end`].

@@ -42,7 +42,8 @@ class Nodes:
         data.mkdir(exist_ok=True)
         flags = [f"--data-path={data}", f"--broadcast-address={network.address(node)}", f"--peer-address={PEER[node]}"]
         flags += [f"--cluster-seeds={','.join(PEER)}", f"--cluster-secret-file={self.folder / 'secret'}"]
-        command = [*self.network.enter(node), self.binary, "serve", "--admin-networks=10.99.0.0/16", *flags]
+        networks = ["--admin-networks=10.99.0.0/16", "--client-networks=local"]
+        command = [*self.network.enter(node), self.binary, "serve", *networks, *flags]
         return Server(f"node {node}", command, self.folder / f"node-{node}.log")
 
     def stop(self):

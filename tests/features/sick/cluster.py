@@ -81,6 +81,7 @@ def start_cluster(scene, data):
     links = [network.Link(f"node{number}", number) for number in (1, 2, 3)]
     seeds = ",".join(f"{link.address}:4170" for link in links)
     flags = [f"--cluster-seeds={seeds}", f"--cluster-secret-file={secret}", f"--admin-networks={network.SUBNET}"]
+    flags.append("--client-networks=all")
     data.mkdir()
     nodes = [Node(scene, link, [*flags, f"--data-path={data / link.name}"]) for link in links]
     until_ready(nodes)

@@ -7,6 +7,7 @@ const OPEN: Policy = Policy {
     requires_accounts: false,
     has_auth_server: false,
     certificate_at: None,
+    opens_routes_of_nsq: false,
 };
 const ACCOUNTS: Policy = Policy {
     requires_accounts: true,
@@ -26,9 +27,11 @@ const CHANNEL: Target<'_> = Target::new("pay", Some("c"));
 const PUBLISH: Need<'_> = Need::Publish(Some("pay"));
 
 /// Each kind of need, by the word that the tests call it.
-const NEEDS: [(&str, Need<'_>); 18] = [
+const NEEDS: [(&str, Need<'_>); 20] = [
     ("public", Need::Public),
     ("sign-in", Need::OwnPage),
+    ("find", Need::Lookup),
+    ("lookup-list", Need::LookupList(None)),
     ("list", Need::NameList(None)),
     ("names", Need::Names(Some("pay"))),
     ("all-names", Need::AllNames),
@@ -46,7 +49,7 @@ const NEEDS: [(&str, Need<'_>); 18] = [
     ("cluster", Need::Cluster),
     ("register", Need::Register),
 ];
-const NAMES: &str = "public sign-in list names all-names";
+const NAMES: &str = "public sign-in find lookup-list list names all-names";
 const BODIES: &str = "bodies search all-bodies";
 const CLIENT: &str = "publish consume create";
 const CHANGES: &str = "operate-topic operate-channel insert lookup backup cluster register";
@@ -71,13 +74,15 @@ fn holder(account: &Account) -> Caller<'_> {
     Caller {
         account: Some(account),
         has_secret: true,
-        ..Caller::default()
+        ..anonymous(Trust::Stranger)
     }
 }
 
+/// In the client networks.
 fn anonymous(trust: Trust) -> Caller<'static> {
     Caller {
         trust,
+        client_trust: Trust::Nearby,
         ..Caller::default()
     }
 }
@@ -88,7 +93,64 @@ fn server_grants(permission: &str, channel: &str) -> ServerGrants {
 }
 
 #[test]
-fn by_default_everybody_is_a_client_and_only_the_admin_networks_administer() {
+fn an_outsider_gets_in_only_with_an_account_and_as_far_as_that_allows() {
+    assert_eq!(allowed(&OPEN, &Caller::default()), "public sign-in");
+    let shop = account(Role::Team, "publish=pay");
+    let outsider = Caller {
+        client_trust: Trust::Stranger,
+        ..holder(&shop)
+    };
+    assert_eq!(allowed(&OPEN, &outsider), "public sign-in find list names publish");
+    assert_eq!(
+        decide(&AUTH_SERVER, &outsider, PUBLISH),
+        Decision::Refuse(Refusal::Outsider)
+    );
+}
+
+#[test]
+fn an_unknown_token_is_refused_or_left_to_the_auth_server() {
+    for trust in [Trust::Stranger, Trust::Nearby, Trust::Named] {
+        let caller = Caller {
+            has_secret: true,
+            has_unknown_token: true,
+            ..anonymous(trust)
+        };
+        assert_eq!(allowed(&OPEN, &caller), "public sign-in find");
+        assert_eq!(allowed(&ACCOUNTS, &caller), "public sign-in find");
+        assert_eq!(allowed(&AUTH_SERVER, &caller), format!("{NAMES} create"));
+        assert_eq!(decide(&AUTH_SERVER, &caller, PUBLISH), Decision::AskAuthServer);
+    }
+}
+
+#[test]
+fn the_name_nsqd_opens_only_its_own_routes_and_only_to_clients() {
+    let nsqd = Policy {
+        opens_routes_of_nsq: true,
+        ..AUTH_SERVER
+    };
+    let may_delete = |caller: Caller<'_>, uses_route_of_nsq| {
+        let caller = Caller {
+            uses_route_of_nsq,
+            ..caller
+        };
+        decide(&nsqd, &caller, Need::Operate(TOPIC)) == Decision::Allow
+    };
+    assert!(may_delete(anonymous(Trust::Stranger), true));
+    assert!(!may_delete(anonymous(Trust::Stranger), false));
+    assert!(!may_delete(Caller::default(), true));
+}
+
+#[test]
+fn under_required_accounts_a_named_client_sees_the_lists_of_lookup() {
+    let named = Caller {
+        client_trust: Trust::Named,
+        ..Caller::default()
+    };
+    assert_eq!(allowed(&ACCOUNTS, &named), "public sign-in find lookup-list");
+}
+
+#[test]
+fn the_client_networks_are_clients_and_only_the_admin_networks_administer() {
     assert_eq!(allowed(&OPEN, &anonymous(Trust::Stranger)), format!("{NAMES} {CLIENT}"));
     for trust in [Trust::Nearby, Trust::Named] {
         assert_eq!(
@@ -101,7 +163,7 @@ fn by_default_everybody_is_a_client_and_only_the_admin_networks_administer() {
 #[test]
 fn required_accounts_leave_only_a_named_address_its_administration() {
     for trust in [Trust::Stranger, Trust::Nearby] {
-        assert_eq!(allowed(&ACCOUNTS, &anonymous(trust)), "public sign-in");
+        assert_eq!(allowed(&ACCOUNTS, &anonymous(trust)), "public sign-in find");
     }
     assert_eq!(
         allowed(&ACCOUNTS, &anonymous(Trust::Named)),
@@ -113,7 +175,11 @@ fn required_accounts_leave_only_a_named_address_its_administration() {
 fn all_and_a_network_of_all_addresses_differ() {
     let trust = |network: &str| {
         let networks: [Network; 1] = [network.parse().unwrap()];
-        Trust::of(&networks, "192.0.2.7".parse().ok(), false, |_| false)
+        let elsewhere = crate::Whereabouts {
+            ip: "192.0.2.7".parse().ok(),
+            ..crate::Whereabouts::default()
+        };
+        Trust::of(&networks, elsewhere, |_| false)
     };
     assert_eq!(["all", "0.0.0.0/0"].map(trust), [Trust::Nearby, Trust::Named]);
     assert_eq!(
@@ -125,7 +191,7 @@ fn all_and_a_network_of_all_addresses_differ() {
 #[test]
 fn each_role_includes_the_lower_ones_and_outranks_the_address() {
     for (role, expected) in [
-        (Role::Team, "public sign-in list".to_owned()),
+        (Role::Team, "public sign-in find list".to_owned()),
         (Role::Viewer, NAMES.to_owned()),
         (Role::Reader, format!("{NAMES} {BODIES}")),
         (Role::Backup, format!("{NAMES} {BODIES} backup")),
@@ -155,13 +221,13 @@ fn each_right_allows_its_own_needs_on_its_own_topic() {
         let own = account(Role::Team, rights);
         assert_eq!(
             allowed(&ACCOUNTS, &holder(&own)),
-            format!("public sign-in list names {expected}")
+            format!("public sign-in find list names {expected}")
         );
         let foreign = account(Role::Team, &rights.replace("pay", "other"));
         let of_foreign = allowed(&ACCOUNTS, &holder(&foreign));
         assert_eq!(
             of_foreign.trim_end_matches(" search"),
-            "public sign-in list",
+            "public sign-in find list",
             "{rights}"
         );
     }
@@ -217,7 +283,7 @@ fn without_required_accounts_a_token_does_not_limit_a_client() {
     let account = account(Role::Team, "");
     assert_eq!(
         allowed(&OPEN, &holder(&account)),
-        format!("public sign-in list {CLIENT}")
+        format!("public sign-in find list {CLIENT}")
     );
 }
 
@@ -293,7 +359,7 @@ fn a_foreign_page_gets_no_body_and_changes_nothing() {
         let page = Page::Foreign;
         assert_eq!(
             allowed(&OPEN, &Caller { page, ..caller }),
-            "public list names all-names"
+            "public find lookup-list list names all-names"
         );
     }
 }

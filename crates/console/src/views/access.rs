@@ -26,7 +26,7 @@ pub(crate) fn refused(failure: &Failure, may_sign_in: bool) -> View {
         ErrorCode::Recovering => "This node takes no publishes and delivers nothing",
         ErrorCode::AuditOff => "There is no audit trail",
         code if code.status() == 404 => "Not found",
-        ErrorCode::AuthRequired if may_sign_in => "Sign in",
+        ErrorCode::AuthRequired | ErrorCode::NotInClientNetworks if may_sign_in => "Sign in",
         _ if is_refusal => "Your role may not see this",
         _ => "This cannot be shown",
     };

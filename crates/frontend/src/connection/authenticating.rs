@@ -32,44 +32,44 @@ impl Machine {
             return None;
         }
         let policy = self.config.tcp_policy();
-        if policy.requires_accounts {
-            let Some(holder) = self.sign_in(&secret) else {
-                self.note_refused("AUTH", Need::Public, Refusal::UnknownToken);
-                self.refuse(ProtocolError::no_authorizations(), now);
-                return None;
-            };
-            self.welcome_account(&holder.account, now);
-            return Some(Request::SignedIn(holder));
-        }
         if policy.has_auth_server {
             self.asking = Some(Asking::Auth(secret.clone()));
             return Some(Request::Authenticate { secret });
         }
-        // nsqjs sends its secret unasked, and needs its token before the nodes require one.
-        let access = self.config.access.clone();
-        let tokens = access.tokens();
-        match tokens.and_then(|tokens| tokens.of_token(secret.trim_ascii())) {
-            Some(holder) => {
-                self.record.set_identity(&holder.account.name, "");
-                self.welcome_account(&holder.account, now);
-            }
-            None => {
-                if tokens.is_some() {
-                    self.note_refused("AUTH", Need::Public, Refusal::UnknownToken);
-                }
-                self.refuse(ProtocolError::auth_disabled(), now);
-            }
+        if self.config.access.tokens().is_none() {
+            self.refuse(ProtocolError::auth_disabled(), now);
+            return None;
         }
-        None
+        // Also where no account is needed: nsqjs sends its secret unasked.
+        let Some(holder) = self.sign_in(&secret) else {
+            self.note_refused("AUTH", Need::Public, Refusal::UnknownToken);
+            self.refuse(ProtocolError::no_authorizations(), now);
+            return None;
+        };
+        self.welcome_account(&holder.account, now);
+        Some(Request::SignedIn(holder))
+    }
+
+    /// See [`nsquorum_access::Policy::requires_account_of`].
+    pub(crate) fn requires_account(&self) -> bool {
+        self.config.tcp_policy().requires_account_of(&self.stranger)
+    }
+
+    /// Whether only its address makes the client need an account. NSQ's clients send their token only if asked.
+    pub(super) fn asks_outsider_for_token(&self) -> bool {
+        self.stranger.is_outsider()
+            && self.config.access.tokens().is_some()
+            && !self.config.tcp_policy().demands_proof()
     }
 
     /// Stock clients must send some secret even if they show a certificate, so an unknown one leaves it to that.
     pub(super) fn sign_in(&mut self, secret: &[u8]) -> Option<Holder> {
-        let tokens = self.config.access.required_accounts()?;
+        let tokens = self.config.access.tokens()?;
         let by_certificate = || tokens.of_certificate(self.record.view().tls?.certificate.as_deref()?);
         let holder = tokens.of_token(secret.trim_ascii()).or_else(by_certificate)?;
         self.record.set_identity(&holder.account.name, "");
         self.authority = Authority::Account(Arc::clone(&holder.account));
+        self.refused = None;
         Some(holder)
     }
 

@@ -41,6 +41,7 @@ impl<'a> Guarded<'a> {
     fn error(&self, refusal: &Refusal) -> ProtocolError {
         match refusal {
             Refusal::Right(missing) => ProtocolError::missing_right(self.verb, missing),
+            Refusal::Outsider => ProtocolError::missing_right(self.verb, refusal),
             Refusal::NotAllowed => ProtocolError::unauthorized(self.verb, self.topic, self.channel),
             _ => ProtocolError::auth_first(self.verb),
         }
@@ -72,7 +73,8 @@ impl Machine {
             Decision::AskAuthServer => Refusal::NoSecret,
         };
         // A client with a certificate of the tokens file need not send AUTH.
-        if refusal == Refusal::NoAccount
+        if matches!(refusal, Refusal::NoAccount | Refusal::Outsider)
+            && self.requires_account()
             && let Some(holder) = self.sign_in(b"")
         {
             return Clearance::After(Request::SignedIn(holder));
@@ -84,15 +86,15 @@ impl Machine {
 
     fn caller(&self) -> Caller<'_> {
         match &self.authority {
-            Authority::Unknown => Caller::default(),
+            Authority::Unknown => self.stranger,
             Authority::Account(account) => Caller {
                 account: Some(account),
-                ..Caller::default()
+                ..self.stranger
             },
             Authority::Known { grants, .. } => Caller {
                 has_secret: true,
                 server_grants: Some(grants),
-                ..Caller::default()
+                ..self.stranger
             },
         }
     }
@@ -102,7 +104,10 @@ impl Machine {
         let policy = self.config.tcp_policy();
         let may_publish = match topic {
             Some(topic) => decide(&policy, &self.caller(), Need::Publish(Some(topic.as_str()))) == Decision::Allow,
-            None => !policy.demands_proof() || !matches!(self.authority, Authority::Unknown),
+            None if matches!(self.authority, Authority::Unknown) => {
+                !policy.demands_proof() && !self.stranger.is_outsider()
+            }
+            None => true,
         };
         if may_publish {
             self.outages.refusals().note(topic, cause, &self.record.client(), now);

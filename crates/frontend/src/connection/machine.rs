@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use nsquorum_access::{Caller, Need, Refusal};
 use nsquorum_broker::{LeaseTable, Outages, PublishError, publish_bytes};
 use nsquorum_environment::{Monotonic, Random, WallTime};
 use nsquorum_protocol::{
@@ -77,6 +78,8 @@ pub(crate) struct MachineParts {
     pub(crate) record: Arc<ConnectionRecord>,
     pub(crate) outages: Outages,
     pub(crate) memory: MemoryShare,
+    /// The client before it has shown anything.
+    pub(crate) stranger: Caller<'static>,
 }
 
 /// One connection.
@@ -87,6 +90,7 @@ pub(crate) struct Machine {
     pub(super) record: Arc<ConnectionRecord>,
     pub(super) outages: Outages,
     pub(super) memory: MemoryShare,
+    pub(super) stranger: Caller<'static>,
     decoder: Decoder,
     pub(super) state: ConnectionState,
     settings: SessionSettings,
@@ -136,6 +140,7 @@ impl Machine {
             record,
             outages,
             memory,
+            stranger,
         } = parts;
         let settings = SessionSettings::new(&config.limits);
         Self {
@@ -144,6 +149,7 @@ impl Machine {
             record,
             outages,
             memory,
+            stranger,
             decoder: Decoder::new(),
             state: ConnectionState::Init,
             settings,
@@ -498,6 +504,10 @@ impl Machine {
         if let Some(compression) = outcome.compression {
             self.memory.compress(compression);
         }
+        // A client that is asked for a secret and has none leaves without a word.
+        if self.asks_outsider_for_token() && matches!(self.authority, Authority::Unknown) {
+            self.note_refused("IDENTIFY", Need::Public, Refusal::Outsider);
+        }
         self.reply(Reply::Response(outcome.response().clone()), now);
     }
 
@@ -508,6 +518,7 @@ impl Machine {
         ServerFeatures {
             deflate: features.deflate && can_compress,
             snappy: features.snappy && can_compress,
+            auth_required: features.auth_required || self.asks_outsider_for_token(),
             ..features
         }
     }

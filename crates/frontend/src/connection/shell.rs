@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nsquorum_access::{Need, ServerGrants, Target};
+use nsquorum_access::{Caller, Need, ServerGrants, Target};
 use nsquorum_broker::{
     Admitted, Arriving, Broker, DeliveryReceiver, LeaseEvent, LeaseOutcome, PipelinedPublisher, PublishError,
     PublishTicket, SubscribeError, Subscription, SubscriptionEvent, SubscriptionHandle, SubscriptionOptions,
@@ -78,6 +78,8 @@ pub(crate) struct ConnectionParts {
     pub(crate) place: Arc<Place>,
     /// Empty for one that comes through the file system.
     pub(crate) remote_ip: String,
+    /// The client before it has shown anything.
+    pub(crate) stranger: Caller<'static>,
     pub(crate) stop: StopSignal,
 }
 
@@ -238,6 +240,7 @@ impl Shell {
             busy,
             place,
             remote_ip,
+            stranger,
             mut stop,
         } = parts;
         let environment = broker.environment().clone();
@@ -249,6 +252,7 @@ impl Shell {
             record: Arc::clone(&record),
             outages: broker.outages().clone(),
             memory: config.client_memory.share(),
+            stranger,
         };
         let (given_up, closed) = (Arc::clone(&place), Arc::clone(&record));
         let stop = async move {
@@ -565,7 +569,9 @@ impl Shell {
     }
 
     fn act_for(&mut self, Holder { account, mut revoked }: Holder, cx: &mut Context<'_>) {
-        self.broker = self.broker.clone().for_account(Some(account));
+        if self.machine.requires_account() {
+            self.broker = self.broker.clone().for_account(Some(account));
+        }
         if let Some(stop) = self.stop.take() {
             self.stop = Some(Box::pin(async move {
                 tokio::select! {

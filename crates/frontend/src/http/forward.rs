@@ -127,7 +127,7 @@ impl HttpFrontend {
             }
             Err(BodyError::Broken) => Err(ErrorCode::InvalidRequest.because("the body has not arrived whole")),
         };
-        let account = self.config.access.required_accounts().and(account_of(request)).cloned();
+        let account = self.config.access.limiting_account(request);
         let answering = async {
             self.admin
                 .monitor

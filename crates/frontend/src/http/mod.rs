@@ -33,8 +33,8 @@ use nsquorum_api::v1::Route;
 use nsquorum_api::{DUPLICATE_HEADER, Effect, MESSAGE_ID_HEADER, NOT_LEADER_HEADER, Parameters};
 use nsquorum_broker::{Broker, ClientDescription, FORWARDER_AGENT, Health, NodeDescription};
 use nsquorum_http::{
-    AuditEntry, Gate, HttpError, Method, Port, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
-    StopSignal, account_of, client_of, names_in, refusal_response, team_of,
+    AuditEntry, Gate, HttpError, Method, Port, Reply, Request, Resolution, Response, RouteOfNsq, RoutedReply, Service,
+    StatusCode, StopSignal, client_of, names_in, refusal_response, team_of,
 };
 use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
@@ -155,10 +155,8 @@ impl HttpFrontend {
 
     /// The broker for whoever sends the request, with its allowance of new topics and its right to them.
     fn broker_for(&self, request: &Request) -> Broker {
-        let account = self.config.access.required_accounts().and(account_of(request));
-        self.broker
-            .for_client(address_of(request))
-            .for_account(account.cloned())
+        let account = self.config.access.limiting_account(request);
+        self.broker.for_client(address_of(request)).for_account(account)
     }
 
     /// Of an HTTP client only the address is known.
@@ -315,6 +313,9 @@ impl Service for HttpFrontend {
     async fn handle(&self, request: &mut Request) -> Response {
         self.metrics.http_requests.increment(1);
         self.config.access.identify(request);
+        if self.config.access.policy().opens_routes_of_nsq && routes::is_of_nsqd(request.uri().path()) {
+            request.extensions_mut().insert(RouteOfNsq);
+        }
         let (endpoint, parameter) = match ROUTER.resolve(request.method(), request.uri().path()) {
             Resolution::Endpoint(Routed::Change(route)) => {
                 return self

@@ -108,6 +108,15 @@ const fn operation(route: Route) -> Row {
     }
 }
 
+/// Whether nsqd has this path too.
+pub(super) fn is_of_nsqd(path: &str) -> bool {
+    let action = path.strip_prefix("/topic/").or(path.strip_prefix("/channel/"));
+    matches!(action, Some("create" | "delete" | "empty" | "pause" | "unpause"))
+        || matches!(path, "/ping" | "/info" | "/stats" | "/pub" | "/mpub")
+        || path.starts_with("/config/")
+        || path.starts_with("/debug/")
+}
+
 pub(super) static ROUTER: Router<Routed> = Router::new(&ROUTES);
 
 static ROUTES: [Row; 51] = [

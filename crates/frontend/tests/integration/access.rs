@@ -39,6 +39,27 @@ fn refusal(answer: &HttpAnswer) -> (u16, &str) {
 }
 
 #[tokio::test]
+async fn a_request_that_a_proxy_has_passed_on_is_not_local() {
+    let node = node_with(AccessSettings {
+        client_networks: vec![Network::Local],
+        ..only_from("local")
+    })
+    .await;
+    for header in ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"] {
+        let header = format!("{header}: 192.0.2.7\r\n");
+        let published = with_headers(&node, "POST /pub?topic=t", &header, "x").await;
+        assert!(published.body.contains("--client-networks"), "{header}");
+        assert_eq!(
+            with_headers(&node, "POST /topic/create?topic=t", &header, "")
+                .await
+                .status,
+            401
+        );
+    }
+    assert_eq!(with_headers(&node, "POST /pub?topic=t", "", "x").await.body, "OK");
+}
+
+#[tokio::test]
 async fn only_named_networks_administer_and_everybody_publishes_and_looks() {
     let node = node_with(only_from("192.0.2.0/24")).await;
     let refused = (401, r#"{"message":"NOT_IN_ADMIN_NETWORKS"}"#);

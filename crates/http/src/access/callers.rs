@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use hyper::header::{AUTHORIZATION, COOKIE};
+use hyper::header::{AUTHORIZATION, COOKIE, HeaderMap};
 use nsquorum_access::{Account, Need};
 
+use super::PROXY_HEADERS;
 use super::tokens::{Holder, Tokens};
 use crate::Request;
 use crate::remote::RemoteClient;
@@ -12,6 +13,15 @@ use crate::remote::RemoteClient;
 /// Among the extensions of a request whose holder has shown a cookie.
 #[derive(Clone)]
 pub(super) struct SignedIn;
+
+/// Among the extensions of a request for a route that nsqd or nsqlookupd has too.
+#[derive(Clone)]
+pub struct RouteOfNsq;
+
+/// Whether a proxy says that it has passed the request on.
+pub fn is_proxied(headers: &HeaderMap) -> bool {
+    headers.keys().any(|name| PROXY_HEADERS.contains(&name.as_str()))
+}
 
 /// Gives a request its [`Holder`], once: a token that is revoked meanwhile must not lift the filters of its answer.
 /// `by_connection` is asked only if the request has neither a token nor a cookie.

@@ -4,7 +4,7 @@ mod audit;
 mod callers;
 mod foreign_pages;
 mod refusal;
-mod refused_accounts;
+mod refused_callers;
 mod sign_on;
 mod tokens;
 
@@ -16,13 +16,15 @@ use std::sync::Arc;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use metrics::counter;
-use nsquorum_access::{Caller, Decision, Need, Network, Policy, Refusal, ServerGrants, Trust, decide};
+use nsquorum_access::{
+    Account, Caller, Decision, Need, Network, Policy, Refusal, ServerGrants, Trust, Whereabouts, decide,
+};
 use nsquorum_api::RefusedAccount;
 use nsquorum_api::v1::{Me, Role};
 use parking_lot::Mutex;
 
 pub use audit::{AuditEntry, Auditor, Occasion, Permit, Recording, names_in};
-pub use callers::{account_of, client_of, team_of};
+pub use callers::{RouteOfNsq, account_of, client_of, is_proxied, team_of};
 pub use refusal::refusal_response;
 pub use sign_on::SignOn;
 pub use tokens::{Holder, Reload, Session, Tokens};
@@ -30,11 +32,14 @@ pub use tokens::{Holder, Reload, Session, Tokens};
 use self::audit::BegunChange;
 use self::callers::bearer;
 use self::foreign_pages::{is_for_foreign_host, page_of};
-use self::refused_accounts::RefusedAccounts;
+use self::refused_callers::RefusedCallers;
 use crate::{RemoteClient, Request};
 
 /// The name of a session's cookie, or its beginning.
 pub(crate) const SESSION_COOKIE: &str = "nsquorum-session";
+
+/// By any of these a proxy says that it has passed a request on.
+pub(crate) const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
 
 /// Who has a role, and under which names the node is reached.
 pub struct Operators {
@@ -65,6 +70,10 @@ pub trait AuthServer: Send + Sync {
 pub struct AccessSettings {
     /// From where topics, channels and settings may be administered, and producers registered.
     pub admin_networks: Vec<Network>,
+    /// From where else callers without an account may be clients.
+    pub client_networks: Vec<Network>,
+    /// See [`Policy::opens_routes_of_nsq`].
+    pub opens_routes_of_nsq: bool,
     /// If clients must show a certificate: the port where HTTP is served over TLS, 0 if nowhere.
     pub certificate_at: Option<u16>,
     /// If clients must AUTH: who is asked.
@@ -80,6 +89,8 @@ impl AccessSettings {
     pub fn of_nsqd() -> Self {
         Self {
             admin_networks: vec![Network::All],
+            client_networks: vec![Network::All],
+            opens_routes_of_nsq: false,
             certificate_at: None,
             auth_server: None,
             operators: None,
@@ -106,7 +117,7 @@ pub struct Access(Arc<Shared>);
 struct Shared {
     settings: AccessSettings,
     cookie_name: String,
-    refused_accounts: Mutex<RefusedAccounts>,
+    refused: Mutex<RefusedCallers>,
 }
 
 /// A decision that is final.
@@ -128,7 +139,7 @@ impl Access {
         Self(Arc::new(Shared {
             settings,
             cookie_name,
-            refused_accounts: Mutex::default(),
+            refused: Mutex::default(),
         }))
     }
 
@@ -150,18 +161,16 @@ impl Access {
         self.operators()?.tokens.as_deref()
     }
 
-    /// The tokens, if clients must have one of them.
-    pub fn required_accounts(&self) -> Option<&Tokens> {
-        if self.policy().requires_accounts {
-            self.tokens()
-        } else {
-            None
-        }
+    /// The account of a request, if it says what its caller may do as a client.
+    pub fn limiting_account(&self, request: &Request) -> Option<Arc<Account>> {
+        let account = account_of(request)?;
+        let caller = self.caller_at(&client_of(request), request.headers());
+        self.policy().requires_account_of(&caller).then(|| Arc::clone(account))
     }
 
     /// Whether accounts are required and there is none. That is the node's fault, and no client's.
     pub fn admits_nobody(&self) -> bool {
-        self.required_accounts().is_some_and(Tokens::is_empty)
+        self.policy().requires_accounts && self.tokens().is_some_and(Tokens::is_empty)
     }
 
     /// The name of a session's cookie.
@@ -208,18 +217,15 @@ impl Access {
     pub fn admits_visitors_of(&self, proxy: &RemoteClient, header: &HeaderName) -> bool {
         let headers = HeaderMap::from_iter([(header.clone(), HeaderValue::from_static("visitor"))]);
         let caller = Caller {
-            trust: self.trust_in(proxy, &headers),
             has_certificate: true,
-            ..Caller::default()
+            ..self.caller_at(proxy, &headers)
         };
         decide(&self.policy(), &caller, Need::AllBodies) == Decision::Allow
     }
 
-    /// Resolves when the account that the request needs is revoked.
+    /// Resolves when the account that the request has shown is revoked.
     pub fn revocation(&self, request: &Request) -> impl Future<Output = ()> + use<> {
-        let holder = self
-            .required_accounts()
-            .and(request.extensions().get::<Holder>().cloned());
+        let holder = request.extensions().get::<Holder>().cloned();
         async {
             match holder {
                 Some(mut holder) => holder.revoked.stopped().await,
@@ -233,12 +239,18 @@ impl Access {
         &self.0.settings.admin_networks
     }
 
+    /// `--client-networks`.
+    pub fn client_networks(&self) -> &[Network] {
+        &self.0.settings.client_networks
+    }
+
     /// What the HTTP ports demand of clients.
     pub fn policy(&self) -> Policy {
         Policy {
             requires_accounts: self.operators().is_some_and(|operators| operators.requires_accounts),
             has_auth_server: self.0.settings.auth_server.is_some(),
             certificate_at: self.0.settings.certificate_at,
+            opens_routes_of_nsq: self.0.settings.opens_routes_of_nsq,
         }
     }
 
@@ -314,7 +326,12 @@ impl Access {
             && let Some(operators) = self.operators()
         {
             let topic = entry.about.topic.as_deref().unwrap_or_default();
-            self.0.refused_accounts.lock().note(account, topic, (operators.now)());
+            self.0.refused.lock().note(account, topic, (operators.now)());
+        }
+        if *refusal == Refusal::Outsider
+            && let Some((address, operators)) = entry.client.ip.zip(self.operators())
+        {
+            self.0.refused.lock().note_outsider(address, (operators.now)());
         }
         self.note(entry, Occasion::Refused(refusal::status_of(refusal))).await;
     }
@@ -322,9 +339,14 @@ impl Access {
     /// The known accounts whose publishes were refused in the last five minutes.
     pub fn refused_accounts(&self) -> Vec<RefusedAccount> {
         match self.operators() {
-            Some(operators) => self.0.refused_accounts.lock().recent((operators.now)()),
+            Some(operators) => self.0.refused.lock().recent_accounts((operators.now)()),
             None => Vec::new(),
         }
+    }
+
+    /// The last address that was refused in the last five minutes for being outside the client networks.
+    pub fn refused_outsider(&self) -> Option<IpAddr> {
+        self.0.refused.lock().recent_outsider((self.operators()?.now)())
     }
 
     /// Records a consumer if it gets dead letters. It goes on while the trail is down, as all consumers do.
@@ -366,8 +388,8 @@ impl Access {
     /// Whether a client may register a producer.
     pub fn may_register(&self, client: &RemoteClient) -> bool {
         let caller = Caller {
-            trust: self.trust_in(client, &HeaderMap::new()),
-            ..Caller::default()
+            uses_route_of_nsq: true,
+            ..self.caller_of(client)
         };
         decide(&self.policy(), &caller, Need::Register) == Decision::Allow
     }
@@ -376,14 +398,18 @@ impl Access {
         let client = client_of(request);
         let secret = bearer(request);
         let own_names = self.operators().map_or(&[][..], |operators| &operators.own_names);
+        let account = account_of(request).map(Arc::as_ref);
+        // A proxy at which people sign on may pass its own tokens along.
+        let is_token_unknown = || self.tokens().is_some() && !self.is_from_visitor(&client, request.headers());
         let caller = Caller {
-            trust: self.trust_in(&client, request.headers()),
-            account: account_of(request).map(Arc::as_ref),
+            account,
             has_certificate: client.certificate.is_some(),
             has_secret: secret.is_some(),
-            server_grants: None,
+            has_unknown_token: secret.is_some() && account.is_none() && is_token_unknown(),
             page: page_of(request.headers(), own_names),
             uses_other_host: is_for_foreign_host(request.headers(), own_names),
+            uses_route_of_nsq: request.extensions().get::<RouteOfNsq>().is_some(),
+            ..self.caller_at(&client, request.headers())
         };
         let mut decision = decide(&self.policy(), &caller, need);
         let mut server_grants = None;
@@ -413,14 +439,32 @@ impl Access {
         }
     }
 
-    fn trust_in(&self, client: &RemoteClient, headers: &HeaderMap) -> Trust {
+    /// A caller of which only the connection is known.
+    pub fn caller_of(&self, client: &RemoteClient) -> Caller<'static> {
+        self.caller_at(client, &HeaderMap::new())
+    }
+
+    /// A caller of which only the place is known.
+    fn caller_at(&self, client: &RemoteClient, headers: &HeaderMap) -> Caller<'static> {
+        let settings = &self.0.settings;
+        let sign_on = self.operators().and_then(|operators| operators.sign_on.as_ref());
+        let whereabouts = Whereabouts {
+            ip: client.ip,
+            is_here: client.is_here,
+            is_proxied: is_proxied(headers) || sign_on.is_some_and(|sign_on| headers.contains_key(&sign_on.header)),
+        };
+        let is_member = |ip| settings.cluster.as_ref().is_some_and(|cluster| (cluster.is_member)(ip));
+        let mut caller = Caller {
+            trust: Trust::of(&settings.admin_networks, whereabouts, is_member),
+            client_trust: Trust::of(&settings.client_networks, whereabouts, is_member),
+            ..Caller::default()
+        };
         // Every visitor of a proxy has the proxy's address.
         if self.is_from_visitor(client, headers) {
-            return Trust::Stranger;
+            caller.client_trust = caller.client_trust.max(caller.trust.min(Trust::Nearby));
+            caller.trust = Trust::Stranger;
         }
-        let cluster = self.0.settings.cluster.as_ref();
-        let is_member = |ip| cluster.is_some_and(|cluster| (cluster.is_member)(ip));
-        Trust::of(&self.0.settings.admin_networks, client.ip, client.is_here, is_member)
+        caller
     }
 }
 

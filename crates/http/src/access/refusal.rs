@@ -18,9 +18,11 @@ pub fn refusal_response(refusal: &Refusal) -> Response {
         Refusal::NoCertificate { https_port } if *https_port > 0 => {
             return Reply::TlsRequired(*https_port).into_response();
         }
-        Refusal::Right(_) | Refusal::NoRightOnTopic(_) | Refusal::NoAccount | Refusal::UnknownToken => {
-            serde_json::to_string(&code.because(refusal)).unwrap_or_default()
-        }
+        Refusal::Right(_)
+        | Refusal::NoRightOnTopic(_)
+        | Refusal::NoAccount
+        | Refusal::UnknownToken
+        | Refusal::Outsider => serde_json::to_string(&code.because(refusal)).unwrap_or_default(),
         _ => format!("{{\"message\":\"{code}\"}}"),
     };
     let mut response = Reply::Refusal(status_of(refusal), body.into()).into_response();

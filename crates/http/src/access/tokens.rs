@@ -117,6 +117,12 @@ impl Tokens {
         self.loaded.read().lines.is_empty()
     }
 
+    /// See [`Account::has_rights_of_client`].
+    pub fn has_rights_of_clients(&self) -> bool {
+        let loaded = self.loaded.read();
+        loaded.lines.values().any(|line| line.account.has_rights_of_client())
+    }
+
     /// Equal on nodes that have the same accounts.
     pub fn digest(&self) -> String {
         self.loaded.read().digest.clone()

@@ -26,14 +26,14 @@ use nsquorum_api::receiving::{POLL_HEADER, UNANSWERED_HEADER};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::Place;
-use crate::access::SESSION_COOKIE;
+use crate::access::{PROXY_HEADERS, SESSION_COOKIE};
 use crate::stop::StopSource;
 use arrival::{Arrival, Departure};
 
 /// Further requests that are read while a long poll waits.
 const PIPELINED_BYTES_MAX: usize = 8 << 10;
 /// The headers that hyper or an endpoint looks at.
-const KEPT: [&str; 15] = [
+const KEPT: [&str; 19] = [
     "authorization",
     "connection",
     "content-encoding",
@@ -49,6 +49,10 @@ const KEPT: [&str; 15] = [
     "transfer-encoding",
     UNANSWERED_HEADER,
     "x-forwarded-host",
+    PROXY_HEADERS[0],
+    PROXY_HEADERS[1],
+    PROXY_HEADERS[2],
+    PROXY_HEADERS[3],
 ];
 /// Of different clusters under one host name.
 const SESSIONS_MAX: usize = 32;

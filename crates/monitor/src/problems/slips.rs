@@ -38,6 +38,19 @@ pub(crate) fn refused_accounts(table: &Table, now: Now) -> Vec<Problem> {
     topics_by_account.into_iter().map(advise).collect()
 }
 
+/// One for each node. It is no problem, because a stranger must not change an exit code or raise an alert.
+pub(crate) fn refused_clients(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
+    let mut all = Vec::new();
+    for (node, vitals) in table.current_vitals(now) {
+        if let Some(address) = &vitals.refused_client {
+            let text = format!("{} has refused a client at {}", name(node), visible(address));
+            let advice = "If it is yours, give it an account, or name its network in --client-networks.";
+            all.push(about(node, problem(ProblemCode::ClientRefused, Warning, text, advice)));
+        }
+    }
+    all
+}
+
 pub(crate) fn joined_key_rule(known: &Known<'_>) -> Option<Problem> {
     let rule = known.entry?.row.figures.joined_key_rule.as_ref()?;
     let text = format!("the key rule {} of {} looks like two rules", visible(rule), known.name);

@@ -26,7 +26,7 @@ use crate::problems::{
     access_advice, add_rollout_advice, blocked_topics, deleted_files, drill, held_level, joined_key_rule, line,
     lost_topics, near_limits, of_cluster, of_drains, of_erasing, of_health, of_hosts, of_refusals, of_replacement,
     of_rival, of_set_up, of_this_host, of_timeouts, of_topic, placement_advice, problem, refused_accounts,
-    second_cluster, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding, weaker_nodes,
+    refused_clients, second_cluster, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding, weaker_nodes,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -184,6 +184,7 @@ impl Snapshot {
         advice.extend(slow_disks(self.status(), name));
         advice.extend(placement_advice(self.status(), &self.topics));
         advice.extend(deleted_files(table, *now, name));
+        advice.extend(refused_clients(table, *now, name));
         advice.extend(access_advice(table, *now, name));
         advice.extend(unpinning_nodes(self.status(), self.pins(), name));
         advice.extend(held_level(self.status(), table, *now, name));
@@ -234,7 +235,12 @@ impl Snapshot {
                 .map_or(problem.code != ProblemCode::ProducerRefused, |topic| team.sees(topic))
         });
         // These name other teams' accounts and topics.
-        let is_for_operators = |code| matches!(code, ProblemCode::AccountRefused | ProblemCode::NearLimit);
+        let is_for_operators = |code| {
+            matches!(
+                code,
+                ProblemCode::AccountRefused | ProblemCode::ClientRefused | ProblemCode::NearLimit
+            )
+        };
         own.advice.retain(|advice| !is_for_operators(advice.code));
         // The names of topics follow the colon.
         own.nodes

@@ -13,12 +13,15 @@ struct Anybody {
     policy: Policy,
     /// A certificate that the node does not verify can be made by anybody.
     has_certificate: bool,
+    /// Whether `--client-networks` covers every machine.
+    is_client: bool,
 }
 
 impl Anybody {
     fn may(&self, trust: Trust, need: Need<'_>) -> bool {
         let caller = Caller {
             trust,
+            client_trust: if self.is_client { Trust::Nearby } else { Trust::Stranger },
             has_certificate: self.has_certificate,
             ..Caller::default()
         };
@@ -26,9 +29,11 @@ impl Anybody {
     }
 
     fn open_access(&self, networks: &[Network], proxies: &[ProxyAddresses]) -> Finding {
-        if self.may(Trust::Stranger, Need::Publish(Some("any"))) {
+        let everywhere = networks.iter().filter(|network| network.is_everywhere());
+        let trust = everywhere.map(Network::trust).max().unwrap_or_default();
+        if self.may(trust, Need::Publish(Some("any"))) {
             let value = "anybody may publish and consume".to_owned();
-            let fix = "Set --require-accounts, or keep the ports private.";
+            let fix = "Set --require-accounts, or name only your networks in --client-networks.";
             return advice("open_access", false, value, "no", fix);
         }
         if let Some(range) = proxies.iter().find_map(ProxyAddresses::range) {
@@ -68,6 +73,7 @@ pub(crate) fn findings(args: &ServeArgs, access: &Access) -> [Finding; 3] {
     let anybody = Anybody {
         policy: access.policy(),
         has_certificate: args.tls.tls_client_auth_policy != ClientAuth::Verified,
+        is_client: access.client_networks().iter().any(Network::is_everywhere),
     };
     let is_plain = access.tokens().is_some() && args.tls.tls_cert.is_none();
     [
@@ -95,6 +101,7 @@ mod tests {
                 ..Policy::default()
             },
             has_certificate: true,
+            is_client: true,
         };
         for (network, expected) in [
             ("all", [Level::Ok, Level::Ok]),

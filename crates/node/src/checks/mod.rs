@@ -4,4 +4,5 @@ mod access_checks;
 pub(crate) mod access_flags;
 pub mod machine;
 pub(crate) mod node_warnings;
+pub(crate) mod open_choices;
 pub(crate) mod vitals;

@@ -1,4 +1,4 @@
-//! The flags that say who may administer.
+//! The flags that say who may be a client, and who may administer.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,6 +15,11 @@ use super::heading;
 /// Flags about who may do what over HTTP and at the lookup service.
 #[derive(Debug, Args)]
 pub struct AccessArgs {
+    /// From where callers without an account may publish, consume and see names, beside --admin-networks, whose values
+    /// it takes. The default is `all` with --require-accounts, an auth server or verified client certificates.
+    #[arg(long, value_name = "NETWORK,...", value_delimiter = ',', default_value = "local,cluster",
+        help_heading = heading::ACCESS)]
+    pub client_networks: Vec<Network>,
     /// From where topics and channels may be created, deleted, emptied, paused and tombstoned, producers registered
     /// and settings changed: `local` is this machine, `localhost` only 127.0.0.1 and ::1, `cluster` the other nodes,
     /// `all` everywhere, `none` nowhere; or addresses and networks such as 10.0.0.0/8, which need neither AUTH nor a
@@ -27,7 +32,7 @@ pub struct AccessArgs {
     #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
     pub admin_tokens_file: Option<PathBuf>,
     /// Every client needs a token or certificate of --admin-tokens-file, and has only its rights. Anonymous callers
-    /// get only health checks and lookup.
+    /// get only health checks and the lookup of a topic.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "false",
         default_missing_value = "true", value_parser = super::boolean::parse, action = clap::ArgAction::Set,
         help_heading = heading::ACCESS)]
@@ -44,7 +49,7 @@ pub struct AccessArgs {
     /// names of --admin-hosts.
     #[arg(long, value_name = "NAME", default_value = "X-Forwarded-User", help_heading = heading::ACCESS)]
     sign_on_header: HeaderName,
-    /// Everybody may do everything over HTTP, as in nsqd.
+    /// Clients may use nsqd's own routes without any proof, as in nsqd.
     #[arg(skip)]
     pub is_as_in_nsqd: bool,
 }
@@ -75,21 +80,16 @@ impl AccessArgs {
         operators: Operators,
         environment: &Environment,
     ) -> AccessSettings {
-        let operators = Some(Arc::new(operators));
-        if self.is_as_in_nsqd {
-            return AccessSettings {
-                operators,
-                ..AccessSettings::of_nsqd()
-            };
-        }
         let auth_server = |auth: &AuthSettings| -> Arc<dyn AuthServer> {
             Arc::new(HttpAuthority::new(auth.clone(), environment.clone()))
         };
         AccessSettings {
             admin_networks: self.admin_networks.clone(),
+            client_networks: self.client_networks.clone(),
+            opens_routes_of_nsq: self.is_as_in_nsqd,
             certificate_at,
             auth_server: auth.map(auth_server),
-            operators,
+            operators: Some(Arc::new(operators)),
             cluster: None,
         }
     }

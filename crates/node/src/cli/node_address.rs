@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use hyper::http::uri::Authority;
 
+const HTTP: &str = "http://";
 const HTTPS: &str = "https://";
 /// nsqd's port for HTTP.
 const PORT_DEFAULT: u16 = 4151;
@@ -26,6 +27,17 @@ pub fn parse(text: &str) -> Result<String, String> {
         Some(_) if authority.port_u16().is_some() => Ok(format!("{scheme}{rest}")),
         _ => Err(wrong()),
     }
+}
+
+/// As [`parse`], but a written `http://` stays: it allows a token in clear text.
+pub fn parse_written(text: &str) -> Result<String, String> {
+    let scheme = if text.trim().starts_with(HTTP) { HTTP } else { "" };
+    Ok(format!("{scheme}{}", parse(text)?))
+}
+
+/// The normal form of an address that is written with `http://`.
+pub fn without_http(written: &str) -> Option<&str> {
+    written.strip_prefix(HTTP)
 }
 
 /// Whether the address begins with `https://`.

@@ -143,12 +143,15 @@ pub struct ServeArgs {
     /// still open them. Restart all nodes without it to finish the upgrade.
     #[arg(long, value_name = "LEVEL", value_parser = crate::cli::held_level::parse, help_heading = heading::CLUSTER)]
     pub hold_feature_level: Option<FeatureLevel>,
-    /// Once all nodes have this flag, the cluster remembers their accounts, TLS, audit, encryption, erasing and limits.
-    /// A node that is weaker then does not serve, also after a restore.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "false",
+    /// The cluster remembers the accounts, TLS, audit, encryption and erasing that all nodes have, and a weaker node
+    /// then does not serve, also after a restore. Written out on all nodes, it pins their limits too.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
         default_missing_value = "true", value_parser = super::boolean::parse, action = clap::ArgAction::Set,
         help_heading = heading::CLUSTER)]
     pub pin_settings: bool,
+    /// The flags that have a value from elsewhere than their declaration.
+    #[arg(skip)]
+    pub given: BTreeSet<&'static str>,
     /// Removes the cluster's pins of these settings, such as require-accounts, for as long as any node has this flag.
     #[arg(long, value_name = "SETTING,...", value_delimiter = ',', value_parser = parse_setting_name,
         help_heading = heading::CLUSTER)]
@@ -315,6 +318,13 @@ impl ServeArgs {
     /// Whether the node is told of others.
     pub(crate) fn has_company(&self) -> bool {
         !self.cluster_seeds.is_empty() || !self.join.is_empty()
+    }
+
+    /// Whether every client has to prove who it is.
+    pub(crate) fn has_accounts(&self) -> bool {
+        self.access.require_accounts
+            || !self.session.auth_addresses().is_empty()
+            || self.tls.tls_client_auth_policy == nsquorum_frontend::tls::ClientAuth::Verified
     }
 
     /// Whether it is a forwarding node.

@@ -341,7 +341,7 @@ impl Node {
             return Ok(());
         }
         let guards = shared_settings::guards(args, self.encryption_key().is_none());
-        Ok(pins::meet(&self.cluster, &guards, clients, explain).await?)
+        Ok(pins::meet(&self.cluster, args, &guards, clients, explain).await?)
     }
 
     /// All zeros for a directory that names no cluster.

@@ -15,6 +15,7 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, FromArgMatches as _};
+use nsquorum_ids::FeatureLevel;
 
 pub use example::example;
 pub use file::{line_finder, read_text, scalar};
@@ -27,7 +28,8 @@ use crate::cli::ServeArgs;
 use crate::shared_settings;
 
 /// A forwarding node lends its token to its callers, so by default only its own machine reaches it.
-const FORWARDING_DEFAULTS: [(&str, &str); 5] = [
+const FORWARDING_DEFAULTS: [(&str, &str); 6] = [
+    ("client-networks", "all"),
     ("tcp-address", "127.0.0.1:4150"),
     ("http-address", "127.0.0.1:4151"),
     ("https-address", "127.0.0.1:4152"),
@@ -56,6 +58,14 @@ impl Configuration {
             }
         }
         let given = Self::parse(&sources).args;
+        if given.has_accounts() {
+            sources.default_to("client-networks", "all");
+        }
+        // The previous release would meet pins that nobody has asked it for.
+        if given.hold_feature_level == Some(FeatureLevel::PREVIOUS) {
+            sources.default_to("pin-settings", "false");
+        }
+        sources.judge_slips();
         let mut contradictions = given.contradictions();
         if let Some(complaint) = shared_settings::unknown_pin(&given) {
             contradictions.push((&["unpin"], complaint));
@@ -98,8 +108,17 @@ impl Configuration {
         let matches = setting::parser()
             .try_get_matches_from(arguments)
             .expect("each value was checked");
+        let args = ServeArgs {
+            given: sources
+                .values
+                .keys()
+                .copied()
+                .filter(|flag| sources.has(flag))
+                .collect(),
+            ..ServeArgs::from_arg_matches(&matches).expect("no setting is required")
+        };
         Self {
-            args: ServeArgs::from_arg_matches(&matches).expect("no setting is required"),
+            args,
             warnings: sources.warnings.clone(),
             file: None,
             matches,

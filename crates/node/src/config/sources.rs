@@ -66,6 +66,8 @@ pub struct Sources {
     pub(super) values: BTreeMap<&'static str, (Origin, Option<Vec<OsString>>)>,
     pub(super) mistakes: Mistakes,
     pub(super) warnings: Vec<String>,
+    /// The variables that are no settings, each with the setting that was probably meant.
+    slips: Vec<(String, &'static Setting)>,
 }
 
 impl Sources {
@@ -109,7 +111,7 @@ impl Sources {
             .is_some_and(|(_, values)| values.as_ref().is_none_or(|values| !values.is_empty()))
     }
 
-    /// Takes the variables that name a setting. Others are no mistake: Kubernetes makes some for each Service.
+    /// Takes the variables that name a setting. Others are noted if they are close to one.
     /// Give the flags first: a variable that a flag overrides is not checked.
     pub fn read_variables(&mut self, variables: impl IntoIterator<Item = (OsString, OsString)>) {
         for (name, value) in variables {
@@ -124,12 +126,34 @@ impl Sources {
                 // A file of variables that was saved with CRLF leaves the CR in each value.
                 let trimmed = value.to_str().map(|text| text.trim().into());
                 self.give(setting, Origin::Variable, vec![trimmed.unwrap_or(value)]);
-            } else if let Some(meant) = Setting::similar_to(key).map(Setting::variable)
-                && (strsim::osa_distance(&name, &meant) <= 2 || SLIPS.iter().any(|slip| key.starts_with(slip)))
-            {
-                self.warnings
-                    .push(format!("{} is no setting; did you mean {meant}?", visible(&name)));
+            } else if let Some(meant) = meant_by(key).filter(|_| !value.is_empty()) {
+                self.slips.push((name.into_owned(), meant));
             }
         }
     }
+
+    /// A misspelt variable is a mistake if it leaves its setting without a value, which may be a guard.
+    pub(super) fn judge_slips(&mut self) {
+        for (name, meant) in std::mem::take(&mut self.slips) {
+            let text = format!("{} is no setting; did you mean {}?", visible(&name), meant.variable());
+            match self.values.get(meant.flag()) {
+                None | Some((Origin::Default, _)) => self.mistakes.add(Origin::Variable, &text),
+                Some(_) => self.warnings.push(text),
+            }
+        }
+    }
+}
+
+/// The setting that a variable is close to. `key` is its name without the prefix.
+fn meant_by(key: &str) -> Option<&'static Setting> {
+    // Kubernetes makes variables with these words for each Service.
+    if key.split('_').any(|word| matches!(word, "PORT" | "SERVICE")) {
+        return None;
+    }
+    if let Some(file) = Setting::named(&format!("{}_file", key.to_lowercase())) {
+        return Some(file);
+    }
+    let meant = Setting::similar_to(key)?;
+    let is_close = strsim::osa_distance(key, &meant.key().to_uppercase()) <= 2;
+    (is_close || SLIPS.iter().any(|slip| key.starts_with(slip))).then_some(meant)
 }

@@ -59,13 +59,48 @@ fn unknown_variables_stop_nothing_and_a_mistyped_one_is_named() {
         ("NSQUORUM_PORT", "tcp://10.0.0.1:4150"),
         ("NSQUORUM_SERVICE_PORT_HTTP", "4151"),
         ("NSQUORUM_TLS_CA", "ca.pem"),
+        ("NSQUORUM_CLUSTER_SEEDS_SERVICE_HOST", "10.0.0.1"),
+        ("NSQUORUM_TOKEN_FILE", "token"),
+        ("NSQUORUM_SERVER", "queue1"),
+        ("NSQUORUM_TIMEOUT", "1s"),
+        ("NSQUORUM_BIN", "nsquorum"),
+        ("NSQUORUM_LOG", "info"),
         ("NSQUORUM_MSG_TIMOUT", "1s"),
     ];
-    let warnings = on(64 * GIB, sources("", &variables, &[])).unwrap().warnings;
+    let warnings = on(64 * GIB, sources("msg_timeout = '2s'", &variables, &[]))
+        .unwrap()
+        .warnings;
     assert_eq!(
         warnings,
         ["NSQUORUM_MSG_TIMOUT is no setting; did you mean NSQUORUM_MSG_TIMEOUT?"]
     );
+}
+
+#[test]
+fn a_misspelt_variable_that_leaves_its_setting_without_a_value_is_a_mistake() {
+    for (slip, meant) in [
+        ("NSQUORUM_REQUIRE_ACCOUNT", "NSQUORUM_REQUIRE_ACCOUNTS"),
+        ("NSQUORUM_ENCRYPTION_KEY", "NSQUORUM_ENCRYPTION_KEY_FILE"),
+        ("NSQUORUM_CLUSTER_SEED", "NSQUORUM_CLUSTER_SEEDS"),
+    ] {
+        let found = mistakes(sources("", &[(slip, "secret")], &[]));
+        assert_eq!(found, [format!("{slip} is no setting; did you mean {meant}?")]);
+    }
+}
+
+#[test]
+fn only_accounts_and_forwarding_admit_all_clients_unasked() {
+    let networks = |file: &str| {
+        let args = on(64 * GIB, sources(file, &[], &[])).unwrap().args;
+        crate::shared_settings::sorted(&args.access.client_networks).join(",")
+    };
+    let accounts = "admin_tokens_file = 't'\nrequire_accounts = true";
+    assert_eq!(["", "admin_tokens_file = 't'"].map(networks), ["cluster,local"; 2]);
+    assert_eq!(
+        [accounts, "auth_http_address = 'a:1'", "forward_to = 'a'"].map(networks),
+        ["all"; 3]
+    );
+    assert_eq!(networks(&format!("{accounts}\nclient_networks = 'local'")), "local");
 }
 
 #[test]
@@ -116,7 +151,7 @@ fn an_empty_value_means_none_and_is_a_warning() {
         ),
     ] {
         let Configuration { args, warnings, .. } = on(64 * GIB, given).unwrap();
-        assert_eq!(format!("{args:?}"), format!("{:?}", ServeArgs::default()));
+        assert_has_defaults(args);
         assert_eq!(warnings.len(), 4, "{warnings:?}");
     }
     assert!(mistakes(sources("cluster_expect = 3", &[], &["--cluster-seeds="]))[0].contains("--cluster-expect"));
@@ -153,9 +188,12 @@ fn a_variable_that_a_flag_overrides_is_not_checked() {
 #[test]
 fn what_was_probably_not_meant_is_a_warning() {
     let file = "broadcast_address = 'a:4150'\ndata_path = '~/q'\nmemory_budget = 512\ndisk_refuse_all_below = '5GB'";
-    let warnings = on(64 * GIB, sources(file, &[("NSQUORUM_SEEDS", "a")], &[]))
-        .unwrap()
-        .warnings;
+    let warnings = on(
+        64 * GIB,
+        sources(file, &[("NSQUORUM_SEEDS", "a")], &["--cluster-seeds=a"]),
+    )
+    .unwrap()
+    .warnings;
     assert_eq!(warnings.len(), 5, "{warnings:?}");
 }
 
@@ -224,7 +262,12 @@ fn the_example_has_every_setting_with_its_default() {
             file = file.replace(&format!("\n#{key}"), &format!("\n{key}"));
         }
     }
-    assert_eq!(format!("{:?}", read(file)), format!("{:?}", ServeArgs::default()));
+    assert_has_defaults(read(file));
+}
+
+fn assert_has_defaults(mut args: ServeArgs) {
+    args.given.clear();
+    assert_eq!(format!("{args:?}"), format!("{:?}", ServeArgs::default()));
 }
 
 #[test]

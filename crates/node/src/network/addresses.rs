@@ -115,7 +115,7 @@ fn choose(addresses: Vec<SocketAddr>, is_own: impl Fn(SocketAddr) -> bool) -> Op
 }
 
 /// Whether this machine has the address.
-pub(crate) fn is_own_address(mut address: SocketAddr) -> bool {
+pub fn is_own_address(mut address: SocketAddr) -> bool {
     address.set_port(0);
     UdpSocket::bind(address).is_ok()
 }

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use super::frontend_config::broadcast_address;
 use super::tokens_file;
+use crate::checks::open_choices;
 use crate::cli::ServeArgs;
 use crate::cluster::Peering;
 use crate::compose::Node;
@@ -44,6 +45,7 @@ impl StartingAccess {
         let mut file = Vec::new();
         if let Some(path) = &args.access.admin_tokens_file {
             file = tokens_file::read_valid(path).map_err(usage)?;
+            open_choices::refuse_idle_rights(args, &file).map_err(usage)?;
             let audit_topic = args.console.audit_topic.as_ref().map(ToString::to_string);
             let loaded = Tokens::new(&session_secret(secret).map_err(usage)?, audit_topic);
             loaded.load(&file);

@@ -17,6 +17,7 @@ use nsquorum_storage::{
 
 use super::frontend_config::TlsFiles;
 use super::{ports, tokens_file};
+use crate::checks::open_choices;
 use crate::cli::ServeArgs;
 use crate::cluster::beginning::{Beginning, refuse_member};
 use crate::compose::was_removed;
@@ -60,6 +61,7 @@ fn try_place(args: &ServeArgs) -> Result<(), Stopped> {
     refuse_as_data_path(directory)?;
     refuse_later_release(directory)?;
     refuse_forgotten_flag(args)?;
+    open_choices::refuse_unnamed_clients(args)?;
     refuse_foreign_directory(directory, args.neighbours)?;
     ports::refuse_repeated(args)?;
     // A node whose directory is new, damaged or outdated gets another identity at its start.
@@ -104,7 +106,7 @@ fn try_files(args: &ServeArgs, found: &mut Found, may_read: fn(&Path) -> bool) -
     if let Some(path) = &args.access.admin_tokens_file
         && may_read(path)
     {
-        tokens_file::read_valid(path)?;
+        open_choices::refuse_idle_rights(args, &tokens_file::read_valid(path)?)?;
     }
     if may_read_all(&secret_files(args)) {
         found.secret_fingerprints = fingerprints_of(read_cluster_secrets(args)?.as_ref());

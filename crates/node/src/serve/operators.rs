@@ -114,6 +114,7 @@ impl VitalsSource {
             near_limits,
             trusted_proxy: self.trusted_proxy(vitals.sign_on.as_ref()),
             refused_accounts: self.access.refused_accounts(),
+            refused_client: self.access.refused_outsider().map(|address| address.to_string()),
             secrets: Some(self.next_start.running_secrets()),
             is_sole_seed: self.is_sole_seed,
             held_level: self.held_level.map(FeatureLevel::get),
@@ -141,7 +142,7 @@ pub(super) fn watch(
 ) -> impl Future<Output = ()> + use<> {
     let (monitor, broker) = (node.monitor(), node.broker());
     let environment = broker.environment().clone();
-    monitor.know_warnings(node_warnings::of(args));
+    monitor.know_warnings(node_warnings::of(args, config.access.clone()));
     let reader = run_long(true, || {
         VitalsReader::new(args, config, node.reserve_bytes(), prometheus, environment.clone())
     });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use nsquorum_api::cluster;
 use nsquorum_api::v1::Route;
-use nsquorum_http::{RemoteClient, Reply, Request, Response, Service, TlsRequired};
+use nsquorum_http::{RemoteClient, Reply, Request, Response, Service, TlsRequired, is_proxied};
 
 /// Refuses all that Kubernetes' probes and stop hook do not need. They cannot show a client certificate.
 pub(super) struct ProbesOnly<S> {
@@ -22,7 +22,8 @@ fn is_node_check_from_localhost(request: &Request) -> bool {
         return false;
     };
     let paths = [cluster::STATUS, Route::Node.path(), Route::CheckNode.path()];
-    (ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST) && paths.contains(&request.uri().path())
+    let is_localhost = (ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST) && !is_proxied(request.headers());
+    is_localhost && paths.contains(&request.uri().path())
 }
 
 impl<S: Service> Service for ProbesOnly<S> {

@@ -9,7 +9,7 @@ use nsquorum_http::Access;
 use nsquorum_monitor::Vitals;
 
 pub(crate) use self::table::sorted;
-use self::table::{Difference, ENCRYPTION, TABLE, Value};
+use self::table::{Difference, ENCRYPTION, PINNED_ON_REQUEST, TABLE, Value};
 use crate::cli::ServeArgs;
 
 /// The fields of a node's report that its peers compare.
@@ -53,6 +53,23 @@ pub(crate) fn guards(args: &ServeArgs, has_plain_directory: bool) -> NodeGuards 
     node
 }
 
+/// What the node tells its cluster of these guards. Unless it was asked to pin limits, it tells only that it meets
+/// their stored pins, so that none is made or raised.
+pub(crate) fn announced(args: &ServeArgs, guards: &NodeGuards, pins: &Pins) -> NodeGuards {
+    let mut announced = guards.clone();
+    if args.given.contains("pin-settings") {
+        return announced;
+    }
+    for flag in PINNED_ON_REQUEST {
+        let Some((own, pin)) = announced.guards.remove(flag).zip(pins.pinned().get(flag)) else {
+            continue;
+        };
+        let weaker = if own.strength < pin.strength { own } else { pin.clone() };
+        announced.guards.insert(flag.to_owned(), weaker);
+    }
+    announced
+}
+
 /// Why `--unpin` cannot be obeyed, if so.
 pub(crate) fn unknown_pin(args: &ServeArgs) -> Option<String> {
     let pinnable = TABLE.iter().filter(|setting| setting.guard.is_some());
@@ -67,7 +84,7 @@ pub fn describe_pins(pins: &Pins) -> Option<String> {
         return None;
     }
     let mut text = "The cluster has pinned settings. Its nodes serve only with these, or stricter ones, or with \
-                    --unpin. As lines of nsquorum.toml:\n  pin_settings = true"
+                    --unpin. As lines of nsquorum.toml:"
         .to_owned();
     for (flag, pin) in pins.pinned() {
         let key = flag.replace('-', "_");

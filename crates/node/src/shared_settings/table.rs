@@ -69,6 +69,9 @@ impl SharedSetting {
 /// The name of the pin that asks for an encrypted directory.
 pub(super) const ENCRYPTION: &str = "encryption-key-file";
 
+/// These are pinned only where `--pin-settings` is written, because each has a value on every node.
+pub(super) const PINNED_ON_REQUEST: [&str; 4] = ["max-msg-size", "max-body-size", "max-req-timeout", "max-msg-timeout"];
+
 /// A lower limit is weaker, because it refuses what the cluster has taken.
 pub(super) const TABLE: &[SharedSetting] = &[
     SharedSetting::new("max-msg-size", |args, _| debug(args.max_msg_size))
@@ -108,6 +111,7 @@ pub(super) const TABLE: &[SharedSetting] = &[
     SharedSetting::new(ENCRYPTION, |args, _| debug(args.encryption_key_file.is_some()))
         .pinned(|args| guard(args.encryption_key_file.is_some().into(), "FILE")),
     SharedSetting::new("erase-within", |args, _| debug(args.erase_within)).pinned(erase_within),
+    SharedSetting::new("client-networks", |_, access| list(access.client_networks())),
     SharedSetting::new("admin-networks", |_, access| list(access.admin_networks())),
     SharedSetting::new("admin-hosts", |args, _| list(&args.access.admin_host_names())),
     SharedSetting::new("sign-on-proxies", |args, _| list(&args.access.sign_on_proxies)),

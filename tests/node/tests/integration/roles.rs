@@ -143,7 +143,10 @@ async fn each_route_refuses_the_roles_below_its_own() {
                 401
             };
             assert_eq!(answer.status, expected, "{role} at {route:?}: {}", answer.body);
-            let stranger = use_route(&node, *route, "Authorization: Bearer unknown\r\n");
+            let stranger = use_route(&node, *route, "");
+            let unknown = use_route(&node, *route, "Authorization: Bearer unknown\r\n");
+            let is_open = route.need() == nsquorum_api::v1::RouteNeed::OwnPage;
+            assert!(is_open || unknown.status == 401, "an unknown token at {route:?}");
             assert_eq!(
                 stranger.status == status_if_allowed(*route),
                 route.role() == Role::Viewer,

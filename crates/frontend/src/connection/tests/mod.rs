@@ -95,6 +95,7 @@ impl Script {
         let record = Arc::new(ConnectionRecord::new(client, Arc::default()));
         let memory = config.client_memory.share();
         let parts = MachineParts {
+            stranger: config.access.caller_of(&nsquorum_http::RemoteClient::default()),
             config: Arc::new(config),
             random: Arc::new(SeededRandom::new(1)),
             metrics: FrontendMetrics::new(),

@@ -16,7 +16,8 @@ use super::ports::{BASE_PORT, Port};
 /// What the nodes know and other users of the machine do not.
 const SECRET_FILE: &str = "secret";
 const SECRET_FLAG: &str = "--cluster-secret-file";
-const DRAIN_FLAG: &str = "--consumer-drain";
+/// All nodes stop at once, and a drain needs a majority that stays. A cluster for trying things may drop its guards.
+const OWN_DEFAULTS: [(&str, &str); 2] = [("--consumer-drain", "0s"), ("--pin-settings", "false")];
 
 /// Nodes of a new cluster if nothing else is said: the fewest of which one may fail.
 pub(crate) const NODES: usize = 3;
@@ -156,9 +157,10 @@ impl Plan {
                     argv.extend([SECRET_FLAG.to_owned(), secret]);
                 }
             }
-            // All nodes stop at once, and a drain needs a majority that stays.
-            if !serve_flags.iter().any(|flag| flag.starts_with(DRAIN_FLAG)) {
-                argv.push(format!("{DRAIN_FLAG}=0s"));
+            for (name, value) in OWN_DEFAULTS {
+                if !serve_flags.iter().any(|flag| flag.starts_with(name)) {
+                    argv.push(format!("{name}={value}"));
+                }
             }
             argv.extend(serve_flags.iter().cloned());
             Ok(NodePlan {

@@ -93,7 +93,9 @@ mod tests {
         };
         expected.lookup.lookup_tcp_address.clear();
         expected.lookup.lookup_http_address.clear();
-        expected.access.admin_networks = vec![nsquorum_access::Network::All];
+        expected.access.client_networks = vec![nsquorum_access::Network::All];
+        expected.pin_settings = false;
+        expected.given = args("").unwrap().given;
         expected.access.is_as_in_nsqd = true;
         assert_eq!(format!("{:?}", args("").unwrap()), format!("{expected:?}"));
     }

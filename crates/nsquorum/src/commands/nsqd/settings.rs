@@ -62,9 +62,8 @@ impl NsqdOptions {
             sources.default_to("peer-address", "");
         }
         let is_open = !sources.has("admin-networks") && !sources.has("admin-tokens-file");
-        if is_open {
-            sources.default_to("admin-networks", "all");
-        }
+        sources.default_to("client-networks", "all");
+        sources.default_to("pin-settings", "false");
         let has_level_by_variable = sources.has("log-level") && !flags.has("log-level");
         let mut configuration = Configuration::of(sources, Capacity::at).map_err(|mistakes| mistakes.to_string())?;
         let args = &mut configuration.args;

@@ -65,6 +65,8 @@ impl LinkArgs {
         };
         let token = self.token_file.as_deref().map(read_token).transpose()?;
         let link = Link::new(&addresses, files, token, self.timeout)?;
+        let normal = |written: &String| address::without_http(written).unwrap_or(written).to_owned();
+        let addresses = addresses.iter().map(normal).collect();
         Ok(Nodes { link, addresses })
     }
 }
@@ -75,7 +77,7 @@ pub(crate) struct ServerArgs {
     /// URLs or HOST[:PORT] of nodes: the first that answers is asked. Without it: those in NSQUORUM_SERVER.
     #[allow(rustdoc::broken_intra_doc_links, reason = "this is the text of --help")]
     #[arg(long, value_name = "URL,...", value_delimiter = ',', help_heading = HEADING)]
-    #[arg(value_parser = address::parse)]
+    #[arg(value_parser = address::parse_written)]
     server: Vec<String>,
 }
 
@@ -90,7 +92,8 @@ impl ServerArgs {
             true => variable.split(',').filter(|text| !text.trim().is_empty()).collect(),
             false => other.iter().map(String::as_str).collect(),
         };
-        let parse = |text: &str| address::parse(text).map_err(|why| anyhow!("the address {text:?} is wrong: {why}"));
+        let parse =
+            |text: &str| address::parse_written(text).map_err(|why| anyhow!("the address {text:?} is wrong: {why}"));
         given.into_iter().map(parse).collect()
     }
 }

@@ -15,6 +15,7 @@ use nsquorum_frontend::tls::{LocalServer, local_server_verifier, server_verifier
 use nsquorum_http::{ExchangeError, Method, ServerAnswer, StatusCode, exchange};
 use nsquorum_node::cli::node_address as address;
 use nsquorum_node::config::credentials::client_config;
+use nsquorum_node::network::addresses::is_own_address;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig};
@@ -61,6 +62,8 @@ struct Parts {
     timeout: Option<Duration>,
     /// The port of the first `https://` address that was named. With one, the token never travels in the clear.
     https_port: Option<u16>,
+    /// The named addresses, as they were written.
+    named: Vec<String>,
     /// Where plain addresses speak TLS; at most one entry for each node.
     upgraded: Mutex<BTreeMap<String, String>>,
 }
@@ -78,6 +81,7 @@ impl Link {
             token,
             timeout,
             https_port: secure.and_then(|named| address::port(named)),
+            named: named.to_vec(),
             ..Parts::default()
         }));
         if link.wants_tls() {
@@ -116,6 +120,34 @@ impl Link {
         self.0.token.as_deref()
     }
 
+    /// Whether `http://` was written for the node's host. A host that was not named shares the choice of all that were.
+    pub(super) fn allows_clear_text(&self, node: &str) -> bool {
+        let named = &self.0.named;
+        let is_of_host =
+            |written: &String| address::host(address::without_http(written).unwrap_or(written)) == address::host(node);
+        let is_named = named.iter().any(is_of_host);
+        let mut choices = named.iter().filter(|written| !is_named || is_of_host(written));
+        !named.is_empty() && choices.all(|written| address::without_http(written).is_some())
+    }
+
+    /// Learns a node's HTTPS port from a request without the token.
+    async fn find_tls(&self, node: &str) -> Result<(), Trouble> {
+        let port = match self.once(node, &Method::GET, "/info", Bytes::new(), None).await {
+            Err(Trouble::Refused(refusal)) => refusal.https_port,
+            answer => answer.map(|_| None)?,
+        };
+        let port = port.ok_or_else(|| {
+            Trouble::Tls(format!(
+                "the token would travel in clear text. Name an https:// address, or allow that with http://{node}"
+            ))
+        })?;
+        self.0
+            .upgraded
+            .lock()
+            .insert(node.to_owned(), address::with_tls(node, port));
+        Ok(())
+    }
+
     /// `--timeout`, if it was given.
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.0.timeout
@@ -144,14 +176,22 @@ impl Link {
     ) -> Result<ServerAnswer, Trouble> {
         // A slow resolver must not use up the node's time. The connections below reuse its answer.
         let resolving = nsquorum_dial::resolve(address::authority(node));
-        tokio::time::timeout(self.timeout().unwrap_or(Duration::MAX), resolving)
+        let resolved = tokio::time::timeout(self.timeout().unwrap_or(Duration::MAX), resolving)
             .await
             .map_err(|_| Trouble::Connect("the name was not resolved within --timeout".to_owned()))?
             .map_err(|why| Trouble::Connect(why.to_string()))?;
         let following = async {
+            let token = self.token();
+            let clear_token = token.filter(|_| self.0.https_port.is_none());
+            let is_plain = !address::is_tls(node) && !self.0.upgraded.lock().contains_key(node);
+            let is_here = || resolved.iter().copied().all(is_own_address);
+            if is_plain && clear_token.is_some() && !self.allows_clear_text(node) && !is_here() {
+                self.find_tls(node).await?;
+            }
             let known = self.0.upgraded.lock().get(node).cloned();
             let first = known.as_deref().unwrap_or(node);
-            let refusal = match self.once(first, &method, path, body.clone()).await {
+            let shown = if address::is_tls(first) { token } else { clear_token };
+            let refusal = match self.once(first, &method, path, body.clone(), shown).await {
                 Err(Trouble::Refused(refusal)) if !address::is_tls(first) => refusal,
                 answer => return answer,
             };
@@ -161,10 +201,11 @@ impl Link {
                 return Err(Trouble::Refused(refusal));
             };
             let secure = address::with_tls(node, port);
-            match self.once(&secure, &method, path, body).await {
+            match self.once(&secure, &method, path, body, token).await {
                 Err(Trouble::Connect(why) | Trouble::Tls(why)) => {
                     // A plain port that answers anything wants TLS only for the sake of a client certificate.
-                    let is_open = !lacked_token && self.once(node, &Method::GET, "/info", Bytes::new()).await.is_ok();
+                    let info = self.once(node, &Method::GET, "/info", Bytes::new(), clear_token);
+                    let is_open = !lacked_token && info.await.is_ok();
                     let other_way = if is_open { WITHOUT_TLS } else { "" };
                     Err(Trouble::Tls(format!(
                         "it demands TLS, and at {secure}: {why}{other_way}"
@@ -180,12 +221,19 @@ impl Link {
         answer.unwrap_or_else(|_| Err(Trouble::Lost(format!("no answer within {time_max:?}"))))
     }
 
-    async fn once(&self, node: &str, method: &Method, path: &str, body: Bytes) -> Result<ServerAnswer, Trouble> {
+    async fn once(
+        &self,
+        node: &str,
+        method: &Method,
+        path: &str,
+        body: Bytes,
+        token: Option<&str>,
+    ) -> Result<ServerAnswer, Trouble> {
         let (authority, is_tls) = (address::authority(node), address::is_tls(node));
         let request = Request::builder().method(method).uri(path).header(HOST, authority);
         // What a browser says of a request that no page has caused.
         let mut request = request.header("sec-fetch-site", "none");
-        if let Some(token) = self.token().filter(|_| is_tls || self.0.https_port.is_none()) {
+        if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
         if v1::Route::at(path).is_some_and(|route| route.is_post() && route != v1::Route::RestorePart) {

@@ -33,6 +33,7 @@ impl TcpNodes {
         let credentials = Credentials {
             tls: link.wants_tls().then(|| link.tls()).transpose()?,
             secret: link.token().map(str::to_owned),
+            allows_clear_text: addresses.iter().all(|node| link.allows_clear_text(node)),
         };
         Ok(Self {
             addresses,
@@ -86,7 +87,7 @@ impl Unreached {
     pub(crate) fn note_client(&mut self, address: &str, error: &ClientError) {
         self.was_refused |= matches!(
             error,
-            ClientError::Server(_) | ClientError::EndedByServer(_) | ClientError::Tls(_)
+            ClientError::Server(_) | ClientError::EndedByServer(_) | ClientError::Tls(_) | ClientError::ClearSecret
         );
         self.add(address, with_advice(error));
     }
@@ -98,6 +99,9 @@ pub(crate) fn with_advice(error: &ClientError) -> String {
         ClientError::Connect { source, .. } => source.to_string(),
         ClientError::HandshakeTimeout { after, .. } => format!("no answer within {after:?}"),
         ClientError::Tls(cause) => tls_failure(cause).unwrap_or_else(|| error.to_string()),
+        ClientError::ClearSecret => {
+            format!("{error}. Ask for TLS with --tls-ca, or allow that with --server http://HOST:PORT")
+        }
         ClientError::Server(refusal) if refusal.code() == "E_AUTH_FIRST" => {
             format!("{}. Show a secret with --token-file.", visible(refusal.text()))
         }

@@ -1,6 +1,8 @@
-//! The known accounts whose publishes were refused lately for a missing right. Such a producer may retry for ever.
+//! Who was refused lately: known accounts that lack a right to publish, and machines that are no clients. Such a
+//! program may retry for ever.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use nsquorum_api::RefusedAccount;
 
@@ -11,8 +13,10 @@ const ACCOUNTS_MAX: usize = 50;
 const TEXT_CHARS_MAX: usize = 100;
 
 #[derive(Debug, Default)]
-pub(super) struct RefusedAccounts {
+pub(super) struct RefusedCallers {
     by_account: BTreeMap<String, LastRefusal>,
+    /// With the time, in seconds since 1970.
+    last_outsider: Option<(IpAddr, u64)>,
 }
 
 #[derive(Debug)]
@@ -22,7 +26,7 @@ struct LastRefusal {
     at: u64,
 }
 
-impl RefusedAccounts {
+impl RefusedCallers {
     pub(super) fn note(&mut self, account: &str, topic: &str, now: u64) {
         self.forget_old(now);
         let account = format!("{account:.TEXT_CHARS_MAX$}");
@@ -32,7 +36,16 @@ impl RefusedAccounts {
         }
     }
 
-    pub(super) fn recent(&mut self, now: u64) -> Vec<RefusedAccount> {
+    pub(super) const fn note_outsider(&mut self, address: IpAddr, now: u64) {
+        self.last_outsider = Some((address, now));
+    }
+
+    pub(super) fn recent_outsider(&self, now: u64) -> Option<IpAddr> {
+        let (address, at) = self.last_outsider?;
+        (now.abs_diff(at) < SHOWN_FOR_SECONDS).then_some(address)
+    }
+
+    pub(super) fn recent_accounts(&mut self, now: u64) -> Vec<RefusedAccount> {
         self.forget_old(now);
         let refused = self.by_account.iter().map(|(account, last)| RefusedAccount {
             account: account.clone(),
@@ -54,16 +67,16 @@ mod tests {
 
     #[test]
     fn accounts_are_bounded_and_forgotten_five_minutes_after_their_last_refusal() {
-        let mut refused = RefusedAccounts::default();
+        let mut refused = RefusedCallers::default();
         for number in 0..=ACCOUNTS_MAX {
             refused.note(&format!("shop{number}"), "orders", 0);
         }
-        assert_eq!(refused.recent(0).len(), ACCOUNTS_MAX);
+        assert_eq!(refused.recent_accounts(0).len(), ACCOUNTS_MAX);
         refused.note("shop0", "invoices", 10);
         let expected = RefusedAccount {
             account: "shop0".to_owned(),
             topic: "invoices".to_owned(),
         };
-        assert_eq!(refused.recent(SHOWN_FOR_SECONDS), [expected]);
+        assert_eq!(refused.recent_accounts(SHOWN_FOR_SECONDS), [expected]);
     }
 }
