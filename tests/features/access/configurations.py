@@ -42,6 +42,10 @@ def showing(*secrets):
     return [Caller(secret, secret=secret) for secret in secrets]
 
 
+def holding(caller, *secrets):
+    return [replace(caller, name=f"{caller.name}+{secret}", secret=secret) for secret in secrets]
+
+
 ANONYMOUS = Caller("anonymous")
 UNKNOWN = Caller("unknown", secret="unknown")
 ADMIN = Caller("admin", secret="admin")
@@ -56,11 +60,19 @@ CROSS_SITE = Caller("cross-site", headers=("Sec-Fetch-Site: cross-site",))
 FOREIGN_HOST = Caller("foreign-host", host="other.example")
 # A page whose host name was pointed at the node.
 REBOUND_PAGE = replace(OWN_PAGE, name="rebound-page", host="other.example")
+# In --client-networks only, where a set-up writes that flag.
+CLIENT = Caller("client", address="127.0.0.3")
+# In neither flag, where a set-up writes both.
+OUTSIDER = Caller("outsider", address="127.0.0.4")
+PROXIED = Caller("proxied", headers=("X-Forwarded-For: 192.0.2.7",))
 ACCOUNTS = showing(*(name for name in TOKENS if name != "admin"))
 
 TRAIL = "--audit-topic=audit"
 FILE = "--admin-tokens-file=tokens"
+# The file has rights of clients, so a new node needs the choice written.
+OPTIONAL_ACCOUNTS = f"{FILE} --require-accounts=false"
 AUTH = "--auth-http-address={auth}"
+NETWORKS = "--admin-networks=127.0.0.2 --client-networks=127.0.0.3"
 TLS = "--tls-cert=node.pem --tls-key=node.key --tls-client-auth-policy=require --tls-required=tcp-https"
 
 CONFIGURATIONS = {
@@ -77,12 +89,64 @@ CONFIGURATIONS = {
             [ANONYMOUS, NAMED, FOREIGN_HOST, replace(FOREIGN_HOST, name="named-foreign-host", address=NAMED.address)],
         ),
         Setup("zero:", f"--admin-networks=0.0.0.0/0 {TRAIL}", ANONYMOUS, [ANONYMOUS]),
-        Setup("none:", f"--admin-networks=none {FILE} {TRAIL}", ADMIN, [ANONYMOUS, UNKNOWN, *showing("operator")]),
+        Setup(
+            "none:",
+            f"--admin-networks=none {OPTIONAL_ACCOUNTS} {TRAIL}",
+            ADMIN,
+            [ANONYMOUS, UNKNOWN, *showing("operator")],
+        ),
+    ],
+    "outsiders": [
+        Setup(
+            "",
+            f"{NETWORKS} {OPTIONAL_ACCOUNTS} {TRAIL}",
+            ADMIN,
+            [
+                NAMED,
+                CLIENT,
+                *holding(CLIENT, "consume"),
+                OUTSIDER,
+                *holding(OUTSIDER, "unknown", "viewer", "operator", "publish", "consume", "first-use"),
+                replace(OUTSIDER, name="outsider-cookie", signs_in_with="operator"),
+            ],
+        ),
+        Setup("no-file:", NETWORKS, NAMED, [OUTSIDER, *holding(OUTSIDER, "unknown")]),
+        Setup("required:", f"{NETWORKS} {FILE} --require-accounts", ADMIN, [CLIENT, OUTSIDER]),
+        Setup(
+            "auth:",
+            f"{NETWORKS} {AUTH} {FILE}",
+            ADMIN,
+            [*holding(CLIENT, "may-all"), *holding(OUTSIDER, "may-all", "operator")],
+        ),
+    ],
+    # The TCP protocols have no headers, so there these callers are local.
+    "proxies": [
+        Setup(
+            "",
+            "",
+            ANONYMOUS,
+            [
+                PROXIED,
+                Caller("forwarded", headers=("Forwarded: for=127.0.0.1",)),
+                Caller("real-ip", headers=("X-Real-IP: 127.0.0.1",)),
+                Caller("via", headers=("Via: 1.1 proxy",)),
+            ],
+        ),
+        Setup("file:", OPTIONAL_ACCOUNTS, ADMIN, holding(PROXIED, "viewer")),
+        Setup("clients:", "--client-networks=all", ANONYMOUS, [PROXIED]),
+        Setup("all:", "--admin-networks=all", ANONYMOUS, [PROXIED]),
+        Setup(
+            "written:",
+            NETWORKS,
+            NAMED,
+            [replace(caller, headers=PROXIED.headers) for caller in (NAMED, CLIENT)],
+        ),
+        Setup("nsqd:", "", ANONYMOUS, [PROXIED], program="nsqd"),
     ],
     "tokens": [
         Setup(
             "",
-            f"{FILE} {TRAIL}",
+            f"{OPTIONAL_ACCOUNTS} {TRAIL}",
             ADMIN,
             [
                 ANONYMOUS,
@@ -118,11 +182,11 @@ CONFIGURATIONS = {
         Setup("none:", f"{AUTH} {FILE} --admin-networks=none", ADMIN, showing("may-all")),
         Setup("all:", f"{AUTH} --admin-networks=all", *showing("may-all"), [ANONYMOUS]),
         Setup("zero:", f"{AUTH} --admin-networks=0.0.0.0/0", *showing("may-all"), [ANONYMOUS]),
-        Setup("nsqd:", AUTH, ANONYMOUS, [ANONYMOUS], program="nsqd"),
+        Setup("nsqd:", AUTH, *showing("may-all"), [ANONYMOUS, *showing("may-all")], program="nsqd"),
     ],
     "certificates": [
         Setup("", f"{TLS} --admin-networks=local,127.0.0.2 {TRAIL}", CERT, [ANONYMOUS, NAMED, CERT]),
-        Setup("file:", f"{TLS} {FILE} {TRAIL}", CERT, [CERT_TEAM, *showing("operator")]),
+        Setup("file:", f"{TLS} {OPTIONAL_ACCOUNTS} {TRAIL}", CERT, [CERT_TEAM, *showing("operator")]),
         Setup(
             "required:",
             f"{TLS} {FILE} --require-accounts {TRAIL}",
