@@ -24,6 +24,7 @@ REASONS_FOR_NO_ALERT = {
     "account_refused": "any account could raise it at will; its producer gets the error",
     "backlog_unknown": "machines without a backlog come and go; host_silent has the alert",
     "channel_refused": "the client that asked gets the error",
+    "client_refused": "any stranger could raise it at will; the client gets the error",
     "copies_released": "it matters only after a restore, which then raises resend_incomplete",
     "drill": "it would fire throughout every drill",
     "files_deleted": "the node has saved the files; if it could not, it raises next_start_fails",

@@ -183,7 +183,10 @@ def a_consumer_retries_by_publishing(cluster):
     cluster.start(1, topic="dedup_key=body")
     cluster.post("/pub?topic=invoices", "fails")
     cluster.consumer().message()
-    cluster.post("/pub?topic=invoices&defer=60000", "fails")
+    # The cluster refuses such a publish, but a forwarding node has already answered it with OK.
+    host = cluster.enter_context(Cluster())
+    host.start_nodes(1, f"--forward-to=http://{cluster.nodes[0].http}")
+    host.post("/pub?topic=invoices&defer=60000", "fails")
     cluster.expect("NsquorumRetryDropped", "OK.*", r"retry\s+with\s+REQ")
 
 

@@ -158,7 +158,8 @@ class Accounts(NodesTest):
             return sorted(check for check in found if check in ("open_access", "tokens"))
 
         self.write("stale", self.lines["ops"])
-        self.start_cluster("", own=(ACCOUNTS, ACCOUNTS, "--admin-tokens-file stale --audit-topic audit"))
+        open_node = "--admin-tokens-file stale --audit-topic audit --require-accounts=false --client-networks all"
+        self.start_cluster("", own=(ACCOUNTS, ACCOUNTS, open_node))
         self.until_equal(findings, ["open_access", "tokens"])
         self.write_tokens("stale")
         self.until_equal(findings, ["open_access"])
@@ -225,7 +226,7 @@ class Advice(NodesTest):
 
     def test_operators_learn_who_uses_up_a_shared_limit(self):
         self.account("ads", "--publish ads.* --create ads.*")
-        self.start_alone("--admin-tokens-file tokens --max-topics 5")
+        self.start_alone("--admin-tokens-file tokens --require-accounts=false --max-topics 5")
         for topic in ("shop", "ads.1", "ads.2", "ads.3"):
             self.ask(f"topic create {topic}")
         self.until_equal(self.advice, ["the cluster has 4 of 5 topics; the largest user is ads.*, with 3 topics"])

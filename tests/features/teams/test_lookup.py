@@ -23,8 +23,12 @@ class Lookup(NodesTest):
     def test_the_https_port_answers_like_the_lookup_port_but_deletes_like_the_node(self):
         self.start_with_topics(f"--lookup-http-address {self.address(0, 'lookup-http')}")
         self.assert_finds_the_node(None)
-        for line in ("GET /lookup?topic=invoices", "GET /topics", "GET /channels?topic=orders", "GET /nodes"):
-            self.assertEqual(self.secure(line).json(), self.request(line, kind="lookup-http").json(), line)
+        lists = ("GET /topics", "GET /channels?topic=orders", "GET /nodes")
+        for line, who in [("GET /lookup?topic=invoices", None), *((line, "ops") for line in lists)]:
+            self.assertEqual(self.secure(line, who).json(), self.request(line, who, kind="lookup-http").json(), line)
+        for line in lists:
+            statuses = [self.request(line, kind=kind).status for kind in ("https", "lookup-http")]
+            self.assertEqual(statuses, [401, 401], line)
         self.assertEqual(self.request("GET /lookup?topic=invoices").status, 404)
 
         self.ask("pub orders ORD-1")

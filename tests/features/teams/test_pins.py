@@ -8,7 +8,7 @@ from harness import nsq_tcp
 from fixture import NODES, NodesTest
 
 TOKENS = "--admin-tokens-file tokens"
-PINNED = f"{TOKENS} --require-accounts --pin-settings"
+PINNED = f"{TOKENS} --require-accounts"
 REFUSAL = "--require-accounts=true"
 
 
@@ -65,6 +65,41 @@ class Pins(StatusTest):
             self.start_member(node, f"{PINNED} --erase-within 7d")
         self.until_healthy()
 
+    def pins(self):
+        return self.status().get("pins", {})
+
+    def test_limits_are_pinned_only_by_the_written_flag_and_stay_until_they_are_unpinned(self):
+        self.start_alone(f"{PINNED} --max-msg-size 4MiB")
+        self.until_pinned()
+        self.assertEqual(list(self.pins()), ["require-accounts"])
+        self.stop(0)
+        self.start_alone(f"{PINNED} --max-msg-size 2MiB --pin-settings")
+        self.until_equal(lambda: "max-msg-size" in self.pins(), True)
+        stored = self.pins()
+        self.stop(0)
+
+        # A new pin shows that the node has looked at its settings.
+        self.start_alone(f"{PINNED} --max-msg-size 4MiB --erase-within 7d")
+        self.until_equal(lambda: "erase-within" in self.pins(), True)
+        self.assertEqual({name: self.pins()[name] for name in stored}, stored)
+        self.stop(0)
+        self.start(0, f"{PINNED} --erase-within 7d")
+        self.until_equal(lambda: "--unpin max-msg-size" in self.read("node0.log"), True)
+        self.assertEqual(self.request("GET /ready?wait=false").status, 503)
+        self.stop(0)
+        self.start_alone(f"{PINNED} --erase-within 7d --unpin max-msg-size")
+        self.until_equal(lambda: "max-msg-size" in self.pins(), False)
+        self.assertIn("require-accounts", self.pins())
+
+    def test_a_node_may_drop_its_accounts_if_pins_were_turned_off_or_the_level_was_held(self):
+        for number, flag in enumerate(("--pin-settings=false", "--hold-feature-level 16")):
+            self.start_alone(f"{PINNED} {flag}", f"data{number}")
+            self.ask("pub invoices one")
+            self.stop(0)
+            self.start_alone(TOKENS, f"data{number}")
+            self.assertEqual(self.request("POST /pub?topic=invoices", body="x").status, 200)
+            self.stop(0)
+
     def test_one_unpin_restores_service_when_all_nodes_are_weaker(self):
         self.start_cluster(PINNED)
         self.until_pinned()
@@ -99,7 +134,7 @@ class Pins(StatusTest):
         self.until_equal(lambda: [problem["code"] for problem in self.status()["details"]], ["next_start_fails"])
 
     def test_a_restored_node_serves_with_the_lines_that_restore_prints(self):
-        self.start_alone(f"{PINNED} --erase-within 7d --max-msg-size 4MiB")
+        self.start_alone(f"{PINNED} --pin-settings --erase-within 7d --max-msg-size 4MiB")
         self.until_pinned()
         self.ask("backup --to vault")
         self.stop(0)
@@ -134,7 +169,8 @@ class Losses(StatusTest):
         self.until_equal(lambda: len(self.status(left)["topics"]), 1)
         self.ask("topic create later", node=left)
         self.kill_all()
-        self.nsquorum(f"recover --data-path node{left} --into recovered --yes")
+        self.nsquorum(f"recover --data-path node{left} --into recovered --yes", code=3)
+        self.nsquorum(f"recover --data-path node{left} --into accepted --yes --accept-partial")
         self.start_alone(TOKENS, "recovered")
 
         def is_named(who):

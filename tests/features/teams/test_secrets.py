@@ -47,13 +47,13 @@ class Secrets(NodesTest):
             self.start_member(node, flags, secret)
             self.until_healthy()
 
-    def assert_backup_hides_and_restores(self, key):
+    def assert_backup_hides_and_restores(self, key, pinned=""):
         self.ask("backup --to backups")
         for node in NODES:
             self.stop(node)
         self.nsquorum(f"restore --from backups --data-path restored {key}")
         self.assertEqual(self.readable("."), set())
-        self.start_alone(key, "restored")
+        self.start_alone(f"{key} {pinned}", "restored")
         self.assertEqual([self.is_duplicate(name) for name in ("0-0", "unseen")], [True, False])
 
     def test_a_restore_encrypts_anew_only_while_the_key_file_has_several_keys(self):
@@ -94,7 +94,7 @@ class Secrets(NodesTest):
             self.roll(load, f"{ACCOUNTS} {NEW_KEY}", "new-secret")
         new_fingerprint = self.common_fingerprint()
         self.assertNotEqual(new_fingerprint, old_fingerprint)
-        self.assert_backup_hides_and_restores(NEW_KEY)
+        self.assert_backup_hides_and_restores(NEW_KEY, pinned=ACCOUNTS)
 
         before = self.files("node1")
         for wrong in (KEY, ""):
