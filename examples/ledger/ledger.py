@@ -46,7 +46,7 @@ async def main(database: str, *nodes: str) -> None:
         # Also if the inbox had the invoice: a crash or a restore of the queue may have lost the first confirmation.
         await queue.publish("confirmations", confirmation(invoice))
 
-    await queue.worker("invoices", "ledger", handle, concurrency=30, patient=True).run()
+    await queue.worker("invoices", "ledger", handle, concurrency=30).run()
 
 
 if __name__ == "__main__":
