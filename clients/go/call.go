@@ -33,21 +33,26 @@ type call struct {
 	// It is nil for a publish.
 	contact *contact
 
-	mayBeStored bool
-	triedNode   *node
-	triedAt     time.Time
+	// When the first attempt began whose outcome is unknown.
+	unknownSince time.Time
+	triedNode    *node
+	triedAt      time.Time
 }
+
+func (c *call) mayBeStored() bool { return !c.unknownSince.IsZero() }
 
 // ask fails with *Refused or *Unavailable. read gets a node's 200, and fails if that has the wrong form.
 func (c *call) ask(ctx context.Context, req request, read func(*response) error) error {
 	if err := ctx.Err(); err != nil {
-		return &Unavailable{"NO_ANSWER", "the request was not sent: " + err.Error(), c.mayBeStored, err}
+		return &Unavailable{"NO_ANSWER", "the request was not sent: " + err.Error(), c.mayBeStored(), err}
 	}
 	target := c.cluster.firstFor(req.query.Get("topic"))
 	denying := map[*node]bool{}
 	// The times that nodes have named with Retry-After.
 	awayUntil := map[*node]time.Time{}
 	pause := pauseFirst
+	// A node's last answer, or else the last failure.
+	var cause *failure
 	for attempts := 1; ; attempts++ {
 		token := c.cluster.token.get()
 		failed := c.attempt(ctx, target, token, req, read, attempts > 1)
@@ -69,15 +74,18 @@ func (c *call) ask(ctx context.Context, req request, read func(*response) error)
 		if attempts%failuresPerWarning == 0 {
 			c.cluster.log.Warn("a request keeps failing", "attempts", attempts, "code", failed.code, "detail", failed.detail)
 		}
+		if cause == nil || failed.isAnswerOfNode() || !cause.isAnswerOfNode() {
+			cause = failed
+		}
 		if attempts == c.attemptsMax {
-			return &Unavailable{failed.code, failed.detail, c.mayBeStored, nil}
+			return &Unavailable{cause.code, cause.detail, c.mayBeStored(), nil}
 		}
 		awayUntil[target] = time.Now().Add(failed.retryAfter)
 		var wait time.Duration
 		target, wait = soonest(c.cluster.after(target), awayUntil, smaller(failed.retryAfter, retryAfterElsewhereMax))
 		jitter := time.Duration(randomNumber() % uint64(pause/2))
 		if err := c.waitForRetry(ctx, wait+pause/2+jitter); err != nil {
-			return &Unavailable{failed.code, failed.detail, c.mayBeStored, err}
+			return &Unavailable{cause.code, cause.detail, c.mayBeStored(), err}
 		}
 		pause = smaller(2*pause, pauseMax)
 	}
@@ -91,13 +99,11 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	if c.contact != nil {
 		names = c.contact.polls.namesFor(req.path)
 	}
-	headers := names.headers()
-	if c.mayBeStored && req.query.Has("defer") {
-		// Otherwise the node fails the repeat while a consumer holds the earlier attempt's message.
-		headers += "X-NSQ-Repeat: true\r\n"
+	if c.mayBeStored() && req.path == publishPath {
+		setAge(req.body, time.Since(c.unknownSince))
 	}
 	silence := req.wait + silenceMax + time.Duration(len(req.body))*silencePerByte
-	answer, failed := target.send(ctx, req.encode(target.authority, token, headers), silence)
+	answer, failed := target.send(ctx, req.encode(target.authority, token, names.headers()), silence)
 	if failed == nil {
 		if answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer) == nil {
 			c.cluster.noteAnswer(req.query.Get("topic"), target, answer, isRetry)
@@ -107,10 +113,13 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 			return nil
 		}
 		failed = failureOfResponse(req.path, answer)
+		if failed.kind != refused && !clusterWideCodes[failed.code] {
+			target.leave(answer.address)
+		}
 	}
 	failed.detail += fmt.Sprintf(" (at %s%s)", target.authority, req.path)
-	if failed.kind == unknown {
-		c.mayBeStored = true
+	if failed.kind == unknown && !c.mayBeStored() {
+		c.unknownSince = c.triedAt
 	}
 	// Neither a refusal nor an occasional cancellation is the node's fault.
 	if failed.kind != refused && (!errors.Is(ctx.Err(), context.Canceled) || target.outlastsCallers()) {

@@ -18,8 +18,7 @@ const (
 	pollWait          = 2 * time.Second
 	settleTimeout     = time.Minute
 	lastReportTimeout = time.Second
-	// Without a schedule, a failing message comes again at once.
-	advisedSettings = "http_receive=on max_attempts=8 retry=10s,1m,1h"
+	advisedSettings   = "http_receive=on max_attempts=30"
 )
 
 // An item asks a node to do one thing with one delivery.
@@ -83,7 +82,7 @@ func (c *channel) advice(code string) string {
 	command := fmt.Sprintf("nsquorum channel set %s %s %s", c.topic, c.name, advisedSettings)
 	switch code {
 	case "HTTP_RECEIVE_OFF":
-		return ". Run this, but keep any max_attempts and retry that the channel has: " + command
+		return ". Run this, but keep any max_attempts that the channel has: " + command
 	case "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND":
 		return ". Check the spelling with `nsquorum channel list`. If the channel is new, run: " + command
 	case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN":
@@ -121,6 +120,11 @@ func (c *channel) settle(ctx context.Context, items []item) {
 		c.log.Error("cannot bury a message, so it is retried", "id", items[0].job.identity.id, "error", err)
 		items[0].Action = "retry"
 		c.settle(ctx, items)
+	case isRefused(err) && items[0].Action == "later":
+		// A node of 0.6.0 lacks this action.
+		c.log.Error("cannot put back a message, so it is retried", "id", items[0].job.identity.id, "error", err)
+		items[0].Action, items[0].Delay = "retry", ""
+		c.settle(ctx, items)
 	default:
 		c.log.Error("cannot settle messages, which may repeat", "count", len(items), "error", err)
 	}
@@ -154,7 +158,7 @@ func (c *channel) ask(ctx context.Context, call *call, items []item, count int) 
 		req.path = "/receive"
 		req.query.Set("count", strconv.Itoa(count))
 		req.query.Set("wait", pollWait.String())
-		req.query.Set("lease", milliseconds(c.lease)+"ms")
+		req.query.Set("lease", durationText(c.lease))
 		req.query.Set("client_id", c.clientID)
 	}
 	if items == nil {

@@ -7,6 +7,7 @@ package nsquorum
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -42,7 +43,7 @@ type Client struct {
 	timeout time.Duration
 	tracer  Tracer
 	budget  budget
-	warned  warnedTopics
+	warning sync.Once
 }
 
 // NewClient checks the settings and reads their files. The client connects at its first request.

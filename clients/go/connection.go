@@ -31,6 +31,8 @@ func (r request) encode(authority, token, headers string) []byte {
 type response struct {
 	*http.Response
 	body []byte
+	// The one of the node's addresses that has answered.
+	address string
 }
 
 // A connection carries one request at a time, in the caller's goroutine.
@@ -59,7 +61,7 @@ func (c *connection) exchange(encoded []byte) (*response, error) {
 		}
 		if head.StatusCode >= http.StatusOK {
 			body, err := io.ReadAll(head.Body)
-			return &response{head, body}, err
+			return &response{head, body, c.address}, err
 		}
 	}
 }

@@ -25,17 +25,25 @@ const (
 	unknown
 )
 
-// After any other 5xx, the message may be stored.
+// Another address would answer the same, but only for a while. Nothing is stored.
+var clusterWideCodes = map[string]bool{
+	"DUPLICATE_IN_FLIGHT": true, "TOO_MANY_DEFERRED": true, "TOO_MANY_TOPICS": true, "TOPIC_FULL": true,
+}
+
+// After a 5xx that has neither such a code nor a cluster-wide one, the message may be stored.
 var notStoredCodes = map[string]bool{
-	"AUTH_FAILED": true, "DISK_FULL": true, "DUPLICATE_IN_FLIGHT": true, "NO_MEMORY_FOR_TOPIC": true,
-	"RECOVERING": true, "RESTORING": true, "TOO_MANY_DEFERRED": true, "TOO_MANY_NEW_TOPICS": true,
-	"TOO_MANY_TOPICS": true, "TOPIC_FULL": true, "TOPIC_STOPPED": true,
+	"AUTH_FAILED": true, "DISK_FULL": true, "NO_MEMORY_FOR_TOPIC": true, "RECOVERING": true, "RESTORING": true,
+	"TOO_MANY_NEW_TOPICS": true, "TOPIC_STOPPED": true,
 }
 
 type failure struct {
 	kind         failureKind
 	code, detail string
 	retryAfter   time.Duration
+}
+
+func (f *failure) isAnswerOfNode() bool {
+	return f.code != "NO_ANSWER" && f.code != "UNEXPECTED_ANSWER" && f.code != "BAD_CERTIFICATE"
 }
 
 // isFromNode is false for a proxy's own answer, which does not say what the node behind it has done.
@@ -62,9 +70,9 @@ func failureOfResponse(path string, answer *response) *failure {
 	status := answer.StatusCode
 	// A node or a proxy gives these before it handles the request, and a node adds none of its headers.
 	if status == http.StatusRequestURITooLong || status == http.StatusRequestHeaderFieldsTooLarge {
-		return &failure{kind: refused, code: "URL_TOO_LONG", detail: "the names, keys and headers are too long for a URL"}
+		return &failure{kind: refused, code: "URL_TOO_LONG", detail: "the names are too long for a URL"}
 	}
-	if status == http.StatusRequestEntityTooLarge && (path == "/pub" || path == "/mpub") && !answer.isFromNode() {
+	if status == http.StatusRequestEntityTooLarge && path == publishPath && !answer.isFromNode() {
 		return &failure{kind: refused, code: "BODY_TOO_BIG", detail: "a proxy has refused the size of the request"}
 	}
 	// Anything but a number gives 0, and 31 bits of seconds fit into a Duration.
@@ -77,11 +85,14 @@ func failureOfResponse(path string, answer *response) *failure {
 	}
 	kind := unknown
 	switch {
+	case body.Message == "NOT_FOUND" && path == publishPath:
+		kind = notStored
+		body.Detail = "the node is too old for this library: upgrade the cluster"
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		kind = denied
-	case status >= 400 && status < 500:
+	case status >= 400 && status < 500, body.Message == "CALL_FORGOTTEN":
 		kind = refused
-	case notStoredCodes[body.Message]:
+	case notStoredCodes[body.Message], clusterWideCodes[body.Message]:
 		kind = notStored
 	}
 	return &failure{kind: kind, code: body.Message, detail: valueOr(body.Detail, answer.Status), retryAfter: retryAfter}

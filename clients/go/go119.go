@@ -28,10 +28,14 @@ func smaller[T int | time.Duration](a, b T) T {
 // randomNumber avoids math/rand, which gives every process the same numbers in Go 1.19.
 func randomNumber() uint64 {
 	var data [8]byte
-	if _, err := rand.Read(data[:]); err != nil {
+	fillRandomly(data[:])
+	return binary.BigEndian.Uint64(data[:])
+}
+
+func fillRandomly(data []byte) {
+	if _, err := rand.Read(data); err != nil {
 		panic("nsquorum: the system gives no random numbers: " + err.Error())
 	}
-	return binary.BigEndian.Uint64(data[:])
 }
 
 // valuesOnly has the values of a context, but does not end with it.

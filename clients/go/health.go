@@ -14,7 +14,7 @@ const (
 	StateWorking     State = "working"     // The nodes answer. The channel may be empty, and handlers may fail.
 	StateUnreachable State = "unreachable" // Requests have failed at every node, and the worker keeps trying.
 	StateDenied      State = "denied"      // Most nodes reject the token or certificate.
-	StateStuck       State = "stuck"       // Every place has a running handler that has lost its lease.
+	StateStuck       State = "stuck"       // Each handler has lost its lease, or run for 15 min without a timeout.
 	StateStopped     State = "stopped"     // The worker has ended, or an error is ending it.
 )
 

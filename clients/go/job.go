@@ -9,6 +9,7 @@ import (
 	"net"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,7 +17,11 @@ const (
 	// The server's limits.
 	reasonBytesMax = 255
 	delayMax       = math.MaxUint32 * time.Millisecond
+	// After this time, a handler without a HandlerTimeout counts as hung, although its lease may last for hours.
+	hungAfter = 15 * time.Minute
 )
+
+var errClosed = errors.New("the handler was cancelled when its worker was closed")
 
 // An identity is what all deliveries of a message share. The id alone is not enough, because another cluster reuses it.
 type identity struct {
@@ -33,12 +38,52 @@ type job struct {
 	// The handler's context. It has a deadline if the worker has a HandlerTimeout.
 	ctx    context.Context
 	cancel context.CancelFunc
+	// Whether the handler has ever asked if its context has ended.
+	hasListened atomic.Bool
+	beganAt     time.Time
 
 	// The worker's lock guards these fields.
-	lease        lease
-	isRunning    bool
+	lease     lease
+	isRunning bool
+	// It is zero while the handler has no limit.
+	overdueAt    time.Time
 	isOverdue    bool
+	isGivenBack  bool
 	isLossLogged bool
+}
+
+// A handlerContext notes whether the handler can have seen its end.
+type handlerContext struct {
+	context.Context
+	hasListened *atomic.Bool
+}
+
+func (c handlerContext) Done() <-chan struct{} {
+	c.hasListened.Store(true)
+	return c.Context.Done()
+}
+
+func (c handlerContext) Err() error {
+	c.hasListened.Store(true)
+	return c.Context.Err()
+}
+
+func (c handlerContext) Value(key any) any {
+	value := c.Context.Value(key)
+	// context.Cause reaches the inner context in this way.
+	if _, isContext := value.(context.Context); isContext {
+		c.hasListened.Store(true)
+	}
+	return value
+}
+
+// mayFinish is false for a handler that may leave its work undone, because it was cancelled.
+func (j *job) mayFinish() bool {
+	return j.ctx.Err() == nil || (errors.Is(j.ctx.Err(), context.Canceled) && !j.isOverdue && !j.hasListened.Load())
+}
+
+func (j *job) seemsHung() bool {
+	return j.runsWithoutLease() || (j.isRunning && j.overdueAt.IsZero() && time.Since(j.beganAt) >= hungAfter)
 }
 
 // runsWithoutLease is false while no node has answered for the lease, because a new leader holds it anew.
@@ -49,7 +94,7 @@ func (j *job) runsWithoutLease() bool {
 
 // handle runs the job's handler, and passes its result on.
 func (w *Worker) handle(j *job) {
-	ctx := j.ctx
+	var ctx context.Context = handlerContext{j.ctx, &j.hasListened}
 	endSpan := func(error) {}
 	if w.tracer != nil {
 		node := w.channel.cluster.firstFor(w.channel.topic)
@@ -67,23 +112,31 @@ func (w *Worker) handle(j *job) {
 		}
 		result, err = w.endJob(j, result, err, details)
 		endSpan(err)
-		w.submit(result)
+		if result.Action == "" {
+			w.exchange(0, []item{result}, nil)
+		} else {
+			w.submit(result)
+		}
 	}()
 	err = w.handler(ctx, j.message)
 	// Unwrapping an error that is a nil pointer can panic, so it must happen before the recover.
 	result = chosenBy(err)
 }
 
-// chosenBy returns the item that a Retry or Bury asks for. For any other error, the item has no action.
+// chosenBy returns the item that a Retry, Later or Bury asks for. For any other error, the item has no action.
 func chosenBy(err error) (result item) {
 	var retry *Retry
+	var later *Later
 	var bury *Bury
 	switch {
 	case errors.As(err, &retry) && retry != nil:
 		result.Action = "retry"
 		if retry.Delay > 0 {
-			result.Delay = milliseconds(smaller(retry.Delay, delayMax)) + "ms"
+			result.Delay = durationText(smaller(retry.Delay, delayMax))
 		}
+	case errors.As(err, &later) && later != nil:
+		result.Action = "later"
+		result.Delay = durationText(smaller(later.Delay, delayMax))
 	case errors.As(err, &bury) && bury != nil:
 		result.Action = "bury"
 	}
@@ -91,6 +144,7 @@ func chosenBy(err error) (result item) {
 }
 
 // endJob completes the handler's result. It also returns the error that counts. details are for the log.
+// The result has no action if Close has given the message back.
 func (w *Worker) endJob(j *job, result item, err error, details []any) (item, error) {
 	var lines postponed
 	defer lines.log()
@@ -99,8 +153,10 @@ func (w *Worker) endJob(j *job, result item, err error, details []any) (item, er
 	defer j.cancel()
 	j.isRunning = false
 	result.Receipt, result.job = j.lease.receipt, j
-	if err == nil && j.ctx.Err() == nil {
-		w.backoff = backoff{}
+	if j.isGivenBack {
+		return item{job: j}, errClosed
+	}
+	if err == nil && j.mayFinish() {
 		result.Action = "finish"
 		return result, nil
 	}
@@ -108,9 +164,6 @@ func (w *Worker) endJob(j *job, result item, err error, details []any) (item, er
 		result.Action = "retry"
 		err = withCancellation(err, j.ctx.Err())
 		lines.add(w.log.Error, "the handler failed", append([]any{"error", err}, details...)...)
-		if hasBegun := w.backoff.noteFailure(j); hasBegun {
-			lines.add(w.log.Warn, "the worker takes single messages until a handler succeeds")
-		}
 	}
 	// Sprint survives an error that is a nil pointer. The cut may split a character, which is then dropped.
 	reason := strings.ToValidUTF8(fmt.Sprint(err), "?")

@@ -9,7 +9,7 @@ const (
 	renewalsPerLease = 3
 	// The pause after a failed renewal.
 	renewalPause = time.Second
-	// How often a worker looks at its leases, its handlers and its backoff.
+	// How often a worker looks at its leases and its handlers.
 	workerTick = 100 * time.Millisecond
 )
 
@@ -53,7 +53,7 @@ func (w *Worker) dueRenewals() (due []item) {
 	defer w.mu.Unlock()
 	for j := range w.held {
 		if !j.isOverdue && !j.lease.renewAt.IsZero() && time.Now().After(j.lease.renewAt) {
-			length := milliseconds(w.channel.lease) + "ms"
+			length := durationText(w.channel.lease)
 			due = append(due, item{Receipt: j.lease.receipt, Action: "extend", Lease: length, job: j})
 		}
 	}
@@ -96,15 +96,14 @@ func (w *Worker) watchHandlers() (isStuck bool) {
 			j.cancel()
 			lines.add(w.log.Warn, "lost the lease of a message, so another worker may get it", "id", j.identity.id)
 		}
-		deadline, hasDeadline := j.ctx.Deadline()
-		if !j.isRunning || !hasDeadline || time.Now().Before(deadline) {
+		if !j.isRunning || j.overdueAt.IsZero() || time.Now().Before(j.overdueAt) {
 			continue
 		}
 		if !j.isOverdue {
 			j.isOverdue = true
 			lines.add(w.log.Error, "a handler is overdue, so its lease is left to end", "id", j.identity.id)
 		}
-		if time.Since(deadline) >= w.channel.lease {
+		if time.Since(j.overdueAt) >= w.channel.lease {
 			hung++
 		}
 	}

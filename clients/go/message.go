@@ -7,10 +7,11 @@ import (
 )
 
 // A Handler does the work for one message. Returning nil finishes the message. An error or a panic retries it after
-// the channel's retry step, with the error's text as the reason. [*Retry] and [*Bury] choose another outcome.
+// the channel's retry step, with its text as the reason. [*Retry], [*Later] and [*Bury] choose another outcome.
 //
-// ctx has the values of the worker's context, but goes on when the worker stops. It ends when the lease is lost or the
-// HandlerTimeout is over. After that, returning nil is a failure too.
+// ctx has the values of the worker's context, but goes on when the worker stops. It ends when the lease is lost, the
+// HandlerTimeout is over, or the time of [Worker.Close] ends. After that, returning nil finishes the message only if
+// the cause was the lease, and nothing has ever called ctx.Done or ctx.Err.
 //
 // A message can come twice, so the work must be idempotent.
 type Handler func(ctx context.Context, message *Message) error
@@ -24,6 +25,8 @@ type Message struct {
 	Timestamp time.Time `json:"timestamp"`
 	// Attempts is 1 at the first delivery.
 	Attempts int `json:"attempts"`
+	// IsLastAttempt says that a failure makes the message a dead letter.
+	IsLastAttempt bool `json:"last_attempt"`
 	// Headers has its names in lower case. [Message.Header] takes a name in any case.
 	Headers map[string]string `json:"headers"`
 	// DedupKey and OrderKey are empty if the message has none.
@@ -47,7 +50,7 @@ func (m *Message) Header(name string) string {
 // lease for its whole length. That doubt alone does not end the handler's context, because a renewal may yet succeed.
 func (m *Message) IsLeaseLost() bool { return m.isLeaseLost != nil && m.isLeaseLost() }
 
-// Retry is an error with which a handler uses up this attempt, without slowing its worker down. It may be wrapped.
+// Retry is an error with which a handler uses up this attempt. It may be wrapped.
 type Retry struct {
 	// Delay replaces the step of the channel's retry schedule, if it is above 0.
 	Delay time.Duration
@@ -57,6 +60,17 @@ type Retry struct {
 
 // Error returns the reason.
 func (r *Retry) Error() string { return r.Reason }
+
+// Later is an error with which a handler puts its message back, and spends no attempt. It may be wrapped.
+type Later struct {
+	// Delay is the least time that the message waits.
+	Delay time.Duration
+	// Reason is shown to operators.
+	Reason string
+}
+
+// Error returns the reason.
+func (l *Later) Error() string { return l.Reason }
 
 // Bury is an error with which a handler makes its message a dead letter. It may be wrapped. On a channel without
 // max_attempts, the message is retried instead.

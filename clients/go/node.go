@@ -30,8 +30,8 @@ type node struct {
 	mu       sync.Mutex
 	idle     []*connection
 	isClosed bool
-	// When each of the host's addresses was last silent.
-	silentAt map[string]time.Time
+	// When each of the host's addresses has last failed.
+	failedAt map[string]time.Time
 }
 
 // send makes exactly one attempt, and follows no redirect.
@@ -66,7 +66,7 @@ func (n *node) connect(ctx context.Context, silenceMax time.Duration) (*connecti
 	if err != nil {
 		return nil, err
 	}
-	for _, address := range n.silentLast(addresses) {
+	for _, address := range n.failedLast(addresses) {
 		began := time.Now()
 		var conn *connection
 		if conn, err = n.connectTo(ctx, address, silenceMax/time.Duration(len(addresses))); err == nil {
@@ -99,31 +99,44 @@ func (n *node) connectTo(ctx context.Context, address string, limit time.Duratio
 	return &connection{socket: socket, stream: stream, reader: bufio.NewReader(stream), address: address}, nil
 }
 
-// silentLast sorts the address that was silent most recently to the end. It forgets addresses that the host has lost.
-func (n *node) silentLast(addresses []string) []string {
+// failedLast sorts the address that has failed most recently to the end. It forgets addresses that the host has lost.
+func (n *node) failedLast(addresses []string) []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	silentAt := map[string]time.Time{}
+	failedAt := map[string]time.Time{}
 	for _, address := range addresses {
-		silentAt[address] = n.silentAt[address]
+		failedAt[address] = n.failedAt[address]
 	}
-	n.silentAt = silentAt
-	sort.SliceStable(addresses, func(i, j int) bool { return silentAt[addresses[i]].Before(silentAt[addresses[j]]) })
+	n.failedAt = failedAt
+	sort.SliceStable(addresses, func(i, j int) bool { return failedAt[addresses[i]].Before(failedAt[addresses[j]]) })
 	return addresses
 }
 
-// noteError drops the idle connections after silence, because they would be silent too, one after the other.
+// noteError leaves the address, unless the error is an occasional cancellation.
 func (n *node) noteError(address string, began time.Time, err error) {
 	isCancelled := errors.Is(err, context.Canceled)
 	if isCancelled {
 		n.waitedInVain.Add(int64(time.Since(began)))
 	}
-	if isTimeout(err) || (isCancelled && n.outlastsCallers()) {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.silentAt[address] = time.Now()
-		n.closeIdle()
+	if !isCancelled || n.outlastsCallers() {
+		n.leave(address)
 	}
+}
+
+// leave drops the address's idle connections, because they would fail too, one after the other.
+func (n *node) leave(address string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.failedAt[address] = time.Now()
+	var kept []*connection
+	for _, conn := range n.idle {
+		if conn.address == address {
+			conn.socket.Close()
+		} else {
+			kept = append(kept, conn)
+		}
+	}
+	n.idle = kept
 }
 
 // outlastsCallers finds a hanging node whose callers all cancel before silenceMax, as those of a web server may.
@@ -158,11 +171,6 @@ func (n *node) close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.isClosed = true
-	n.closeIdle()
-}
-
-// closeIdle needs the lock.
-func (n *node) closeIdle() {
 	for _, conn := range n.idle {
 		conn.socket.Close()
 	}

@@ -3,13 +3,14 @@ package nsquorum
 import (
 	"context"
 	"crypto/sha256"
+	"time"
 )
 
 // receiveMessages keeps the worker's places filled. It returns once the worker has stopped and holds no message.
 func (w *Worker) receiveMessages(ctx context.Context) {
 	for !w.isStopping() {
 		count := w.reserve(itemsMax)
-		if count == 0 {
+		if count <= 0 {
 			w.waitForChange()
 			continue
 		}
@@ -50,7 +51,7 @@ func (w *Worker) holdsMessages() bool {
 func (w *Worker) reserve(most int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	count := w.backoff.allowed(smaller(most, w.options.Concurrency-len(w.held)-w.reserved))
+	count := smaller(most, w.options.Concurrency-len(w.held)-w.reserved)
 	w.reserved += count
 	return count
 }
@@ -77,23 +78,22 @@ func (w *Worker) exchange(reserved int, settled []item, deliveries []delivery) {
 func (w *Worker) take(delivered delivery) {
 	key := identity{delivered.ID, delivered.Timestamp.UnixNano(), sha256.Sum256(delivered.Body)}
 	lease := w.newLease(delivered.Receipt, delivered.leasedAt, w.channel.lease)
-	if known := w.newest[key]; known != nil && known.isRunning && known.ctx.Err() == nil {
+	if known := w.newest[key]; known != nil && known.isRunning && known.mayFinish() {
 		known.lease = lease
 		return
 	}
 	j := &job{identity: key, message: &delivered.Message, lease: lease, ctx: valuesOnly{w.stopping}}
 	w.held[j] = true
 	w.newest[key] = j
-	// The poll may be older than the stop or the backoff.
-	if w.isStopping() || w.backoff.allowed(1) == 0 {
+	// The poll may be older than the stop.
+	if w.isStopping() {
 		w.spawn(func() { w.submit(item{Receipt: lease.receipt, Action: "return", job: j}) })
 		return
 	}
-	if w.backoff.isActive() {
-		w.backoff.trial = j
-	}
+	j.beganAt = time.Now()
 	if w.options.HandlerTimeout > 0 {
-		j.ctx, j.cancel = context.WithTimeout(j.ctx, w.options.HandlerTimeout)
+		j.overdueAt = j.beganAt.Add(w.options.HandlerTimeout)
+		j.ctx, j.cancel = context.WithDeadline(j.ctx, j.overdueAt)
 	} else {
 		j.ctx, j.cancel = context.WithCancel(j.ctx)
 	}
@@ -104,6 +104,29 @@ func (w *Worker) take(delivered delivery) {
 	}
 	j.isRunning = true
 	w.spawn(func() { w.handle(j) })
+}
+
+// cancelHandlers gives their messages back for one lease, because a cancelled handler may go on.
+func (w *Worker) cancelHandlers() (count int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for j := range w.held {
+		if !j.isRunning || j.isOverdue {
+			continue
+		}
+		count++
+		j.isGivenBack = true
+		j.isOverdue = true
+		j.overdueAt = time.Now()
+		j.cancel()
+		// A job of its own, so that the worker ends only after both this result and the handler.
+		givenBack := &job{identity: j.identity, lease: j.lease}
+		w.held[givenBack] = true
+		delay := durationText(w.channel.lease)
+		result := item{Receipt: j.lease.receipt, Action: "later", Reason: errClosed.Error(), Delay: delay, job: givenBack}
+		w.spawn(func() { w.submit(result) })
+	}
+	return count
 }
 
 // submit waits until a request takes the result. The places bound how many results can wait.
@@ -156,7 +179,5 @@ func (w *Worker) mayReceiveWith(items []item) bool {
 			return false
 		}
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.channel.isDurable.Load() && !w.isStopping() && !w.backoff.isActive()
+	return w.channel.isDurable.Load() && !w.isStopping()
 }

@@ -3,12 +3,12 @@ package nsquorum
 import (
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -18,119 +18,170 @@ const (
 	headerBytesMax      = 2048
 	batchHeaderBytesMax = 4 << 20
 
-	warnedTopicsMax = 10_000
+	publishPath = "/publish"
+	callIDBytes = 16
 )
 
 // PublishOptions are the optional parts of a publish.
 type PublishOptions struct {
-	// DedupKey and OrderKey are for topics with the key rule "given". A batch takes no DedupKey.
+	// DedupKey and OrderKey are for topics with the key rule "given". PublishBatch takes no DedupKey.
 	DedupKey, OrderKey string
-	// Delay defers the message's delivery. A batch takes no Delay.
+	// Delay defers the message's delivery. PublishBatch takes no Delay.
 	Delay time.Duration
-	// Headers are stored beside the body. Each message of a batch gets them.
+	// Headers are stored beside the body. PublishBatch gives them to each message.
 	Headers map[string]string
+}
+
+// Outgoing is a message for [Client.PublishMessages], with its own keys, delay and headers.
+type Outgoing struct {
+	Body    []byte
+	Options PublishOptions
 }
 
 // Published describes a message that is stored, now or earlier.
 type Published struct {
 	// ID is empty if the node has not named the message, as a forwarding node does not.
 	ID string
-	// IsDuplicate says that the topic knew the dedup key. An earlier attempt of the same call can be the original.
+	// IsDuplicate says that the topic knew the dedup key, or an earlier attempt of the same call.
 	IsDuplicate bool
 }
 
 // PublishedBatch describes a batch whose messages are all stored, now or earlier.
 type PublishedBatch struct {
-	// Duplicates counts the messages whose dedup keys the topic knew. It is -1 if the node has not said.
+	// Duplicates counts the messages that were stored before. It is -1 if the node has not said.
 	Duplicates int
+}
+
+// A confirmation is a node's answer to a publish.
+type confirmation struct {
+	ID string
+	// It is -1 if the node has not said.
+	Duplicates int
+	// Whether the node has checked the call's id. Every node says so.
+	Once *bool
+}
+
+func (c *confirmation) read(answer *response) error {
+	*c = confirmation{Duplicates: -1}
+	if err := json.Unmarshal(answer.body, c); err != nil || c.Once == nil {
+		return errors.New("the body is no confirmation")
+	}
+	return nil
 }
 
 // Publish returns once the message is stored, or fails with [*Refused] or [*Unavailable]. options may be nil.
 //
-// It retries until ctx or the client's Timeout ends. On a topic without dedup_key, a retry can store the message twice.
-// It returns within about 50 ms after the end of ctx.
+// It retries until ctx or the client's Timeout ends, and stores the message only once. It returns within about 50 ms
+// after the end of ctx.
 func (c *Client) Publish(ctx context.Context, topic string, body []byte, options *PublishOptions) (Published, error) {
-	options = valueOr(options, &PublishOptions{})
-	req := request{path: "/pub", query: options.query(topic), body: body}
-	stored, err := c.store(ctx, req, options.Headers, 0)
-	return Published{ID: stored.id, IsDuplicate: stored.duplicates == 1}, err
+	stored, err := c.store(ctx, topic, []Outgoing{{body, *valueOr(options, &PublishOptions{})}}, 0)
+	return Published{ID: stored.ID, IsDuplicate: stored.Duplicates == 1}, err
 }
 
-// PublishBatch stores all messages in their order, or none. It retries and fails as [Client.Publish] does.
-// But a DedupKey or Delay in options is the caller's mistake, and gives a plain error.
+// PublishBatch is [Client.PublishMessages] for bodies that share their options. A DedupKey or Delay in options is the
+// caller's mistake, and gives a plain error.
 func (c *Client) PublishBatch(ctx context.Context, topic string, bodies [][]byte, options *PublishOptions) (PublishedBatch, error) {
 	options = valueOr(options, &PublishOptions{})
 	if options.DedupKey != "" || options.Delay > 0 {
-		return PublishedBatch{}, errors.New("nsquorum: a batch takes no DedupKey or Delay: publish the messages singly")
+		return PublishedBatch{}, errors.New("nsquorum: PublishBatch takes no DedupKey or Delay: use PublishMessages")
 	}
-	if len(bodies) == 0 {
-		return PublishedBatch{}, nil
+	messages := make([]Outgoing, len(bodies))
+	for i, body := range bodies {
+		messages[i] = Outgoing{body, *options}
 	}
-	req := request{path: "/mpub", query: options.query(topic)}
-	req.query.Set("binary", "true")
-	req.body = binary.BigEndian.AppendUint32(nil, uint32(len(bodies)))
-	for _, body := range bodies {
-		req.body = binary.BigEndian.AppendUint32(req.body, uint32(len(body)))
-		req.body = append(req.body, body...)
-	}
-	stored, err := c.store(ctx, req, options.Headers, len(bodies))
-	return PublishedBatch{Duplicates: stored.duplicates}, err
+	return c.PublishMessages(ctx, topic, messages)
 }
 
-func (o *PublishOptions) query(topic string) url.Values {
-	query := url.Values{"topic": {topic}}
+// PublishMessages stores all messages in their order, or none. It retries and fails as [Client.Publish] does.
+func (c *Client) PublishMessages(ctx context.Context, topic string, messages []Outgoing) (PublishedBatch, error) {
+	if len(messages) == 0 {
+		return PublishedBatch{}, nil
+	}
+	stored, err := c.store(ctx, topic, messages, len(messages))
+	return PublishedBatch{Duplicates: stored.Duplicates}, err
+}
+
+// encodeCall gives the call a random id, and the age 0.
+func encodeCall(messages []Outgoing, trace map[string]string) ([]byte, error) {
+	data := make([]byte, callIDBytes+4)
+	fillRandomly(data[:callIDBytes])
+	data = binary.BigEndian.AppendUint32(data, uint32(len(messages)))
+	for _, message := range messages {
+		delay := message.Options.Delay
+		if delay > delayMax {
+			return nil, &Refused{"INVALID_DEFER", fmt.Sprintf("the delay %s exceeds every max_defer", delay)}
+		}
+		text := message.Options.encode(trace, len(messages))
+		data = binary.BigEndian.AppendUint32(data, uint32(milliseconds(delay)))
+		data = append(binary.BigEndian.AppendUint32(data, uint32(len(text))), text...)
+		data = append(binary.BigEndian.AppendUint32(data, uint32(len(message.Body))), message.Body...)
+	}
+	return data, nil
+}
+
+// setAge writes into an encoded call how long ago the first attempt began that may have stored it.
+func setAge(call []byte, age time.Duration) {
+	binary.BigEndian.PutUint32(call[callIDBytes:], uint32(milliseconds(smaller(age+1, delayMax))))
+}
+
+// encode returns the keys and headers as a query.
+func (o *PublishOptions) encode(trace map[string]string, batchSize int) string {
+	query := url.Values{}
 	if o.DedupKey != "" {
 		query.Set("dedup_key", o.DedupKey)
 	}
 	if o.OrderKey != "" {
 		query.Set("order_key", o.OrderKey)
 	}
-	if o.Delay > 0 {
-		query.Set("defer", milliseconds(o.Delay))
+	if !hasRoomFor(trace, o.Headers, batchSize) {
+		trace = nil
 	}
-	return query
+	for _, headers := range []map[string]string{o.Headers, trace} {
+		for name, value := range headers {
+			query.Set("header."+name, value)
+		}
+	}
+	return query.Encode()
 }
 
-// milliseconds rounds a positive duration up, so that no message comes early.
-func milliseconds(duration time.Duration) string {
-	return fmt.Sprint((duration - 1).Milliseconds() + 1)
+// milliseconds rounds up, so that no message comes early. A negative duration counts as 0.
+func milliseconds(duration time.Duration) int64 {
+	if duration <= 0 {
+		return 0
+	}
+	return (duration - 1).Milliseconds() + 1
 }
 
-func (c *Client) store(ctx context.Context, req request, headers map[string]string, batchSize int) (_ confirmation, err error) {
+func durationText(duration time.Duration) string { return fmt.Sprint(milliseconds(duration), "ms") }
+
+func (c *Client) store(ctx context.Context, topic string, messages []Outgoing, batchSize int) (_ confirmation, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	topic := req.query.Get("topic")
 	call := &call{cluster: c.cluster, budget: &c.budget, triedNode: c.cluster.nodes[0]}
 	var trace map[string]string
 	if c.tracer != nil {
 		var end func(string, error)
 		trace, end = c.tracer.StartSend(ctx, topic, batchSize)
 		defer func() { end(net.JoinHostPort(call.triedNode.host, call.triedNode.port), err) }()
-		if !hasRoomFor(trace, headers, batchSize) {
-			trace = nil
-		}
 	}
-	for _, given := range []map[string]string{headers, trace} {
-		for name, value := range given {
-			req.query.Set("header."+name, value)
-		}
+	req := request{path: publishPath, query: url.Values{"topic": {topic}}}
+	if req.body, err = encodeCall(messages, trace); err != nil {
+		return confirmation{}, err
 	}
 	var stored confirmation
 	err = call.ask(ctx, req, stored.read)
 	var refusal *Refused
-	if errors.As(err, &refusal) && call.mayBeStored {
+	if errors.As(err, &refusal) && call.mayBeStored() {
 		detail := refusal.Detail + ", but an earlier attempt may have stored the message"
 		return confirmation{}, &Unavailable{Code: refusal.Code, Detail: detail, MayBeStored: true}
 	}
 	if err != nil {
 		return confirmation{}, err
 	}
-	if stored.headerCount < len(headers) {
-		detail := "the message is stored, but its headers may be lost: check the server and proxies"
-		return confirmation{}, &Unavailable{Code: "HEADERS_NOT_CONFIRMED", Detail: detail, MayBeStored: true}
-	}
-	if call.mayBeStored && stored.duplicates < 0 && c.warned.add(topic) {
-		c.cluster.log.Warn("a retried publish may be stored twice, unless the topic has a dedup_key", "topic", topic)
+	if !*stored.Once {
+		c.warning.Do(func() {
+			c.cluster.log.Warn("until the cluster's upgrade is finished, a retried publish may be stored twice")
+		})
 	}
 	return stored, nil
 }
@@ -151,23 +202,4 @@ func hasRoomFor(trace, own map[string]string, batchSize int) bool {
 	// A checksum, and two lengths for each header.
 	storedBytes := textBytes + 4 + 4*count
 	return count <= headersMax && textBytes <= headerBytesMax && storedBytes*batchSize <= batchHeaderBytesMax
-}
-
-type warnedTopics struct {
-	mu     sync.Mutex
-	topics map[string]bool
-}
-
-// add returns true only once for each topic, and never when the set is full.
-func (w *warnedTopics) add(topic string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.topics[topic] || len(w.topics) >= warnedTopicsMax {
-		return false
-	}
-	if w.topics == nil {
-		w.topics = map[string]bool{}
-	}
-	w.topics[topic] = true
-	return true
 }

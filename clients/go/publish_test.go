@@ -41,7 +41,7 @@ func newFakeNode(t *testing.T, handler http.HandlerFunc) *fakeNode {
 
 func answerOK(answer http.ResponseWriter, _ *http.Request) {
 	answer.Header().Set("X-NSQ-Content-Type", "nsq; version=1.0")
-	_, _ = io.WriteString(answer, "OK")
+	_, _ = io.WriteString(answer, `{"once":true}`)
 }
 
 func publish(t *testing.T, queue *nsquorum.Client) {
@@ -98,6 +98,14 @@ func TestAPublishThatRunsOutOfTimeSaysSo(t *testing.T) {
 	_, err := newClient(t, nsquorum.Config{Servers: []string{node.URL}}).Publish(context.Background(), "t", []byte("x"), nil)
 	if !errors.Is(err, context.DeadlineExceeded) || node.requests.Load() != 1 {
 		t.Errorf("the publish ended with %#v after %d requests", err, node.requests.Load())
+	}
+}
+
+func TestADelayThatTheRequestCannotCarryIsRefused(t *testing.T) {
+	queue := newClient(t, nsquorum.Config{Servers: []string{newFakeNode(t, answerOK).URL}})
+	options := &nsquorum.PublishOptions{Delay: 50 * 24 * time.Hour}
+	if _, err := queue.Publish(context.Background(), "t", []byte("x"), options); !errors.As(err, new(*nsquorum.Refused)) {
+		t.Error("the publish ended with", err)
 	}
 }
 

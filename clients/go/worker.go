@@ -9,7 +9,11 @@ import (
 	"time"
 )
 
-const defaultLease = time.Minute
+const (
+	defaultLease = time.Minute
+	// How long Close waits for the messages of cancelled handlers to go back.
+	giveBackTime = time.Second
+)
 
 // WorkerOptions are the optional settings of a worker.
 type WorkerOptions struct {
@@ -26,8 +30,7 @@ type WorkerOptions struct {
 
 // A Worker runs a handler for each message of a channel. It runs only once, and watches no signals.
 //
-// It outlasts outages and, once a node has served it, denials. After three failed handlers in a row, it takes single
-// messages until one succeeds.
+// It outlasts outages and, once a node has served it, denials.
 type Worker struct {
 	channel *channel
 	handler Handler
@@ -53,7 +56,6 @@ type Worker struct {
 	newest   map[identity]*job
 	// The free places that polls have asked messages for.
 	reserved int
-	backoff  backoff
 	// The error that has ended the worker, or is about to.
 	fatal error
 }
@@ -107,8 +109,9 @@ func (w *Worker) Start(ctx context.Context) error {
 	return nil
 }
 
-// Close stops the worker, and waits for its handlers and their results. If ctx ends first, Close returns its error, and
-// the handlers go on. It returns [ErrStuck] if the worker has given up on them. After nil, no goroutine is left.
+// Close stops the worker, and waits for its handlers and their results. If ctx ends first, Close cancels the handlers,
+// waits one more second while their messages go back, and returns the error of ctx. It returns [ErrStuck] if the worker
+// has given up on its handlers. After nil, no goroutine is left.
 func (w *Worker) Close(ctx context.Context) error {
 	w.mu.Lock()
 	if w.stopping == nil {
@@ -125,6 +128,13 @@ func (w *Worker) Close(ctx context.Context) error {
 	select {
 	case <-w.done:
 	default:
+		if count := w.cancelHandlers(); count > 0 {
+			w.log.Warn("Close has cancelled handlers, whose messages go back", "count", count)
+			select {
+			case <-w.done:
+			case <-time.After(giveBackTime):
+			}
+		}
 		return ctx.Err()
 	}
 	if w.holdsMessages() {
@@ -138,10 +148,10 @@ func (w *Worker) Health() Health {
 	health := w.channel.contact.get()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	withoutLease := 0
+	hung := 0
 	for j := range w.held {
-		if j.runsWithoutLease() {
-			withoutLease++
+		if j.seemsHung() {
+			hung++
 		}
 	}
 	switch {
@@ -150,7 +160,7 @@ func (w *Worker) Health() Health {
 	case w.ended.Err() != nil:
 		health.State = StateStopped
 	// An outage also ends all leases, but restarting the worker would not help.
-	case health.State == StateWorking && withoutLease >= w.options.Concurrency:
+	case health.State == StateWorking && hung >= w.options.Concurrency:
 		health.State = StateStuck
 	}
 	return health
@@ -186,7 +196,7 @@ func (w *Worker) work() error {
 	for !w.watchHandlers() {
 		select {
 		case <-ticker.C:
-			// A pause may have ended, or the worker may be stopping.
+			// The worker may be stopping.
 			w.signalChange()
 		case <-w.ended.Done():
 			w.goroutines.Wait()

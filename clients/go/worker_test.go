@@ -176,7 +176,6 @@ func TestTheLoggerIsCalledWithoutALock(t *testing.T) {
 	logger.waitFor(t, "lost the lease of a message, so another worker may get it")
 	close(release)
 	logger.waitFor(t, "the handler failed")
-	logger.waitFor(t, "the worker takes single messages until a handler succeeds")
 	if err := logger.worker.Close(context.Background()); err != nil {
 		t.Error(err)
 	}

@@ -32,6 +32,7 @@
       <groupId>com.google.code.gson</groupId>
       <artifactId>gson</artifactId>
       <version>2.15.0</version>
+      <!-- The jar has its own copy too, but applications may use the Gson that they inherit. -->
     </dependency>
     <dependency>
       <groupId>io.opentelemetry</groupId>
@@ -80,7 +81,8 @@
         </configuration>
       </plugin>
       <plugin>
-        <!-- Apache HttpClient works only with its own version of HttpCore, which this library must not displace. -->
+        <!-- Apache HttpClient works only with its own version of HttpCore, which this library must not displace.
+             And on the module path, the JVM would not resolve Gson for an automatic module. -->
         <artifactId>maven-shade-plugin</artifactId>
         <version>3.6.2</version>
         <executions>
@@ -89,12 +91,19 @@
             <configuration>
               <createDependencyReducedPom>false</createDependencyReducedPom>
               <artifactSet>
-                <includes><include>org.apache.httpcomponents.core5:httpcore5</include></includes>
+                <includes>
+                  <include>org.apache.httpcomponents.core5:httpcore5</include>
+                  <include>com.google.code.gson:gson</include>
+                </includes>
               </artifactSet>
               <relocations>
                 <relocation>
                   <pattern>org.apache.hc.core5</pattern>
                   <shadedPattern>nsquorum.shaded.httpcore5</shadedPattern>
+                </relocation>
+                <relocation>
+                  <pattern>com.google.gson</pattern>
+                  <shadedPattern>nsquorum.shaded.gson</shadedPattern>
                 </relocation>
               </relocations>
               <filters>
@@ -106,6 +115,10 @@
                     <exclude>META-INF/LICENSE</exclude>
                     <exclude>META-INF/MANIFEST.MF</exclude>
                   </excludes>
+                </filter>
+                <filter>
+                  <artifact>com.google.code.gson:gson</artifact>
+                  <excludes><exclude>META-INF/**</exclude></excludes>
                 </filter>
               </filters>
             </configuration>

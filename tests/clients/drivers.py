@@ -106,6 +106,10 @@ class Client:
     def publish_batch(self, topic, bodies, **options):
         return self.driver.begin("publish_batch", client=self.name, topic=topic, bodies=bodies, **options).take()
 
+    def publish_messages(self, topic, messages):
+        """A batch whose messages each have a `body`, and the options of `publish`."""
+        return self.driver.begin("publish_messages", client=self.name, topic=topic, messages=messages).take()
+
     def worker(self, topic, **options):
         return Worker(self, "work", topic, options)
 

@@ -45,6 +45,14 @@ func main() {
     fmt.Println(published.ID, err)
 }
 """
+MODULAR_JAVA_PROGRAM = """package shop;
+
+public class Shop {
+    public static void main(String[] arguments) throws Exception {
+        System.out.print(nsquorum.Client.builder(arguments[0]).build().publish("t", "x").id().get());
+    }
+}
+"""
 
 
 def blocks(language, page="docs/clients.md"):
@@ -101,6 +109,15 @@ class Manual(unittest.TestCase):
         ]:
             with zipfile.ZipFile(*installed.packages().glob(pattern)) as package:
                 self.assertTrue(any(name.endswith(member) for name in package.namelist()), member)
+
+    def test_the_jar_works_alone_on_the_module_path(self):
+        [jar] = installed.packages().glob("*[0-9].jar")
+        (self.folder / "module-info.java").write_text("module shop { requires nsquorum; }")
+        (self.folder / "Shop.java").write_text(MODULAR_JAVA_PROGRAM)
+        run("javac", "-p", jar, "-d", "out", "module-info.java", "Shop.java", cwd=self.folder)
+        with nsquorum.testing.Server() as node:
+            printed = run("java", "-p", f"out:{jar}", "-m", "shop/shop.Shop", node.url, cwd=self.folder)
+        self.assertEqual(printed, "0000000000000001")
 
     def test_python(self):
         python = installed.python_with_wheel()

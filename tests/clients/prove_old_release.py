@@ -13,16 +13,23 @@ class OldRelease(unittest.TestCase):
         cls.cluster = Cluster(os.environ["NSQUORUM_OTHER_BINARY"])
         cls.addClassCleanup(cls.cluster.close)
 
-    def test_messages_and_their_headers_reach_a_worker(self) -> None:
+    def test_a_publish_asks_for_an_upgrade(self) -> None:
         def scene(driver: Driver) -> None:
-            topic = self.cluster.new_topic({"max_attempts": "3"}, dedup_key="body")
-            headers = {"type": "invoice"}
-            shop = driver.client(**self.cluster.settings("shop"))
-            published = expect(shop.publish(topic, "a", headers=headers), is_duplicate=False)
-            expect(shop.publish_batch(topic, ["a"], headers=headers), duplicates=1)
+            topic = self.cluster.new_topic()
+            published = driver.client(**self.cluster.settings("shop")).publish(topic, "a", timeout=5)
+            self.assertIn("upgrade the cluster", expect(published, code="NOT_FOUND").detail)
+            self.assertEqual(self.cluster.unfinished(topic), [])
+
+        play(self, scene)
+
+    def test_a_worker_gets_messages_and_their_headers_and_later_is_a_retry(self) -> None:
+        def scene(driver: Driver) -> None:
+            topic = self.cluster.new_topic({"max_attempts": "3", "retry": "1s"})
+            self.cluster.request("POST", "/pub", body=b"a", topic=topic, **{"header.type": "invoice"})
             worker = driver.client(**self.cluster.settings("billing")).worker(topic)
-            worker.settle(expect(worker.take(), id=published.id, body="a", headers=headers), "retry", delay=1)
-            worker.stop_after(expect(worker.take(), attempts=2, headers=headers))
+            worker.settle(expect(worker.take(), body="a", headers={"type": "invoice"}), "retry", delay=1)
+            worker.settle(expect(worker.take(), attempts=2), "later", delay=1)
+            worker.stop_after(expect(worker.take(), attempts=3))
             self.assertEqual(self.cluster.unfinished(topic), [])
 
         play(self, scene)

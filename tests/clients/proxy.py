@@ -93,6 +93,13 @@ class Request(http.server.BaseHTTPRequestHandler):
     def query(self):
         return dict(parse_qsl(urlsplit(self.path).query))
 
+    def call_id(self):
+        return self.body[:16]
+
+    def age_s(self):
+        """What a publish says about its first attempt that may have stored."""
+        return int.from_bytes(self.body[16:20], "big") / 1000
+
     def is_poll(self):
         return self.path.startswith("/receive")
 

@@ -68,6 +68,11 @@ def publish_batch(client, topic, bodies, **options):
     return dataclasses.asdict(result_of(objects[client].publish_batch(topic, bodies, **options)))
 
 
+def publish_messages(client, topic, messages):
+    outgoing = [nsquorum.Outgoing(**message | {"body": message["body"].encode("latin-1")}) for message in messages]
+    return dataclasses.asdict(result_of(objects[client].publish_batch(topic, outgoing)))
+
+
 def make_worker(client, name, topic, channel, handler=None, **options):
     def announce(message):
         if "traced" in sys.argv:
@@ -75,13 +80,14 @@ def make_worker(client, name, topic, channel, handler=None, **options):
         delivery = str(uuid.uuid4())
         objects[delivery] = message
         verdicts[delivery] = Future()
-        fields = {field: getattr(message, field) for field in ("id", "attempts", "headers", "dedup_key", "order_key")}
+        names = ("id", "attempts", "is_last_attempt", "headers", "dedup_key", "order_key")
+        fields = {field: getattr(message, field) for field in names}
         timestamp = int(message.timestamp.timestamp() * 1000)
         say(name, delivery=delivery, body=message.body.decode("latin-1"), timestamp=timestamp, **fields)
         return delivery
 
     def handle(message):
-        obey(**verdicts[announce(message)].result())
+        return obey(**verdicts[announce(message)].result())
 
     async def handle_async(message):
         delivery = announce(message)
@@ -91,7 +97,7 @@ def make_worker(client, name, topic, channel, handler=None, **options):
                 await asyncio.shield(verdict)
             except asyncio.CancelledError:
                 cancelled_deliveries.add(delivery)
-        obey(**verdict.result())
+        return obey(**verdict.result())
 
     def handle_plainly(message):
         announce(message)
@@ -142,6 +148,10 @@ def obey(action, reason="", delay=None, cause=None):
             raise ValueError(reason)
         case "retry":
             raise nsquorum.Retry(delay, reason)
+        case "later":
+            raise nsquorum.Later(delay, reason)
+        case "false":
+            return False
         case "bury":
             raise nsquorum.Bury(reason)
         case "exit":

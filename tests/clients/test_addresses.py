@@ -1,5 +1,6 @@
-"""A client leaves an address that is silent or sends it away, and stays with one that is only slow."""
+"""A client leaves an address that fails or sends it away, and stays with one that is only slow."""
 
+import functools
 import os
 import signal
 import threading
@@ -12,7 +13,7 @@ from harness.waiting import wait_for
 
 from cluster import new_folder
 from drivers import Driver, expect, with_each_library
-from proxy import Answer, HeldAnswer, Proxy, Request, lose_answer
+from proxy import Answer, HeldAnswer, Proxy, Request, lose_answer, node_error, pass_on
 
 # A client leaves a silent node after 6 s.
 BEYOND_SILENCE_S = 7
@@ -23,6 +24,13 @@ ADDRESSES = ["127.0.0.1", "127.0.0.2"]
 
 class KeptAlive(Request):
     protocol_version = "HTTP/1.1"
+
+
+@functools.cache
+def resolving_driver(name):
+    hosts = new_folder() / "hosts"
+    hosts.write_text("".join(f"{address} {NAME}\n" for address in ADDRESSES))
+    return Driver(name, env=os.environ | {"JDK_JAVA_OPTIONS": f"-Djdk.net.hosts.file={hosts}"})
 
 
 def trickle(request):
@@ -38,9 +46,13 @@ def trickle(request):
     request.wfile.write(answer.body)
 
 
+def hang_up(request):
+    request.close_connection = True
+
+
 class Addresses(unittest.TestCase):
-    @with_each_library
-    def test_silence_drops_the_idle_connections_and_leads_to_the_names_next_address(self, driver, cluster):
+    def expect_requests(self, driver, cluster, failure, at_first, at_second):
+        """Two publishes follow a burst, and the first of them meets the failure at the name's first address."""
         topic = cluster.new_topic()
         all_connected = threading.Barrier(IDLE_CONNECTIONS)
 
@@ -48,22 +60,29 @@ class Addresses(unittest.TestCase):
             all_connected.wait(PATIENCE_S)
             return request.forward()
 
-        hosts = new_folder() / "hosts"
-        hosts.write_text("".join(f"{address} {NAME}\n" for address in ADDRESSES))
-        resolving = Driver(driver.name, env=os.environ | {"JDK_JAVA_OPTIONS": f"-Djdk.net.hosts.file={hosts}"})
-        self.addCleanup(resolving.process.kill)
+        resolving = resolving_driver(driver.name)
         port = self.enterContext(Ports()).port("http")
-        first, second = [Proxy(cluster, "/pub", address=(host, port), handler=KeptAlive) for host in ADDRESSES]
+        first, second = [Proxy(cluster, "/publish", address=(host, port), handler=KeptAlive) for host in ADDRESSES]
         shop = resolving.client(servers=[f"http://{NAME}:{port}"], token=cluster.token("shop"), names={NAME: ADDRESSES})
         first.usual_step = answer_together
         for call in [shop.begin_publish(topic, "x") for _ in range(IDLE_CONNECTIONS)]:
             expect(call.take(), outcome="ok")
-        # The connection stays open without an answer.
-        first.usual_step = None
+        first.script = iter([failure])
+        first.usual_step = pass_on
         for _ in range(2):
             expect(shop.publish(topic, "x"), outcome="ok")
-        self.assertEqual(len(first.requests), IDLE_CONNECTIONS + 1)
-        self.assertEqual(len(second.requests), 2)
+        self.assertEqual(len(first.requests), IDLE_CONNECTIONS + at_first)
+        self.assertEqual(len(second.requests), at_second)
+
+    @with_each_library
+    def test_a_failure_drops_the_idle_connections_and_leads_to_the_names_next_address(self, driver, cluster):
+        # With None, the connection stays open without an answer.
+        for failure in (None, hang_up, Answer(502, b"Bad Gateway"), node_error(503, "DISK_FULL")):
+            self.expect_requests(driver, cluster, failure, at_first=1, at_second=2)
+
+    @with_each_library
+    def test_a_full_topic_is_no_fault_of_the_address(self, driver, cluster):
+        self.expect_requests(driver, cluster, node_error(503, "TOPIC_FULL"), at_first=3, at_second=0)
 
     @with_each_library
     def test_neither_a_slow_answer_nor_the_clients_own_pause_is_silence(self, driver, cluster):
@@ -71,14 +90,15 @@ class Addresses(unittest.TestCase):
         paused = Driver(driver.name)
         self.addCleanup(paused.process.kill)
         held = HeldAnswer()
-        in_time = paused.client(**Proxy(cluster, "/pub", [held]).settings("shop")).begin_publish(topic, "in time")
+        holding, slow = [Proxy(cluster, "/publish", [step]) for step in (held, trickle)]
+        in_time = paused.client(**holding.settings("shop")).begin_publish(topic, "in time")
         wait_for("the node's answer", held.arrived.is_set)
         paused.process.send_signal(signal.SIGSTOP)
         held.released.set()
-        expect(driver.client(**Proxy(cluster, "/pub", [trickle]).settings("shop")).publish(topic, "slow"), outcome="ok")
+        expect(driver.client(**slow.settings("shop")).publish(topic, "slow"), outcome="ok")
         paused.process.send_signal(signal.SIGCONT)
         expect(in_time.take(), outcome="ok")
-        # The topic has no dedup_key, so it would show a repeat.
+        self.assertEqual([len(holding.requests), len(slow.requests)], [1, 1])
         self.assertEqual(len(cluster.unfinished(topic)), 2)
 
     @with_each_library
@@ -96,5 +116,5 @@ class Addresses(unittest.TestCase):
         topic = cluster.new_topic()
         too_big = Answer(413, b"<html>Request Entity Too Large</html>")
         for script, outcome in [([too_big], "refused"), ([lose_answer, too_big], "unknown")]:
-            shop = driver.client(**Proxy(cluster, "/pub", script).settings("shop"))
+            shop = driver.client(**Proxy(cluster, "/publish", script).settings("shop"))
             expect(shop.publish(topic, "x"), outcome=outcome, code="BODY_TOO_BIG")

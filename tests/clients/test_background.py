@@ -1,5 +1,6 @@
 """A framework starts a worker in the background, asks for its health, and closes it."""
 
+import json
 import signal
 import unittest
 
@@ -7,19 +8,18 @@ from harness.processes import PATIENCE_S
 from harness.waiting import wait_for
 
 from cluster import SLOW_RETRIES
-from drivers import Driver, expect, with_each_library
+from drivers import CANCELLING_LIBRARIES, Driver, expect, with_each_library
 from proxy import Answer, HeldAnswer, Proxy, lose_leases, node_error, pass_on
 
 
 class Background(unittest.TestCase):
     @with_each_library
     def test_health_follows_the_worker(self, driver, cluster):
-        # Go's handler is cancelled, so its message fails, and must not come again.
         topic = cluster.new_topic(SLOW_RETRIES)
         cluster.publish(topic, "first")
         held = HeldAnswer()
         proxy = Proxy(cluster, "/", [held], usual_step=lose_leases)
-        worker = driver.client(**proxy.settings("billing")).started_worker(topic, patient=True, lease=1)
+        worker = driver.client(**proxy.settings("billing")).started_worker(topic, lease=1)
         expect(worker.health(), state="starting", last_error=None)
         held.released.set()
         message = worker.take()
@@ -55,14 +55,27 @@ class Background(unittest.TestCase):
         self.assertEqual(cluster.states(topic), ["waiting"])
 
     @with_each_library
-    def test_close_returns_after_its_timeout(self, driver, cluster):
-        topic = cluster.new_topic()
+    def test_the_end_of_close_cancels_handlers_and_gives_their_messages_back_for_a_lease(self, driver, cluster):
+        # A spent attempt would make a dead letter.
+        topic = cluster.new_topic({"max_attempts": "1"})
         cluster.publish(topic, "hung")
-        worker = driver.client(**cluster.settings("billing")).started_worker(topic)
+        proxy = Proxy(cluster, "/settle")
+        worker = driver.client(**proxy.settings("billing")).started_worker(topic, lease=600)
         message = worker.take()
         expect(worker.begin_close(0.2).take(), outcome="ok")
-        self.assertEqual(len(cluster.unfinished(topic)), 1)
+        is_cancelled = driver.name in CANCELLING_LIBRARIES
+        if is_cancelled:
+            wait_for("the cancellation", lambda: worker.is_cancelled(message))
+            driver.until_logged("close has cancelled", topic)
+        cluster.until_states(topic, "deferred" if is_cancelled else "in_flight")
+        self.assertNotEqual(worker.health().state, "stopped")
         worker.settle(message)
+        worker.until_health("stopped")
+        self.assertEqual(cluster.states(topic), ["deferred"] if is_cancelled else [])
+        [[item]] = [json.loads(request.body)["items"] for request in proxy.requests]
+        self.assertEqual(
+            [item["action"], item.get("delay")], ["later", "600000ms"] if is_cancelled else ["finish", None]
+        )
 
     @with_each_library
     def test_a_fatal_error_is_logged_and_shown(self, driver, cluster):

@@ -59,7 +59,7 @@ class Cancellation(unittest.TestCase):
             if name not in CANCELLING:
                 return
             topic = cluster.new_topic()
-            first = Proxy(cluster, "/pub")
+            first = Proxy(cluster, "/publish")
             first.node = cluster.leader(topic)
             servers = {"servers": [first.url, *cluster.urls()]}
             shop = Driver(name).client(**cluster.settings("shop") | servers, prefer_leader=True)
@@ -85,7 +85,7 @@ class Cancellation(unittest.TestCase):
             self.addCleanup(driver.process.kill)
             port = self.enterContext(Ports()).port("http")
             self.hanging(port)
-            Proxy(cluster, "/pub", address=(ADDRESSES[1], port))
+            Proxy(cluster, "/publish", address=(ADDRESSES[1], port))
             servers = [f"http://{NAME}:{port}"]
             shop = driver.client(servers=servers, token=cluster.token("shop"), names={NAME: ADDRESSES})
             self.expect_service(lambda: shop.publish(topic, "x", cancel_after=CALLER_WAITS_S).outcome == "ok")

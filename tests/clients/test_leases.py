@@ -123,6 +123,17 @@ class Leases(unittest.TestCase):
         self.assertEqual(len(driver.log_lines(*words)), 1)
 
     @with_each_library
+    def test_a_handler_that_has_not_looked_for_a_cancellation_finishes_after_a_lost_lease(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/", usual_step=lose_leases)
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S)
+        message = worker.take()
+        driver.until_logged("lost the lease", message.id, topic)
+        worker.stop_after(message)
+        self.assertEqual(cluster.unfinished(topic), [])
+
+    @with_each_library
     def test_the_return_of_an_overdue_handler_is_a_failure_if_it_was_cancelled(self, driver, cluster):
         topic = cluster.new_topic(SLOW_RETRIES)
         cluster.publish(topic, "x")

@@ -1,9 +1,6 @@
-"""A client outlasts denials and new tokens, and a patient worker slows down while its handlers fail."""
+"""A client outlasts denials and new tokens, and failing messages do not slow a worker down."""
 
-import time
 import unittest
-
-from harness.waiting import wait_for
 
 from cluster import SLOW_RETRIES, new_folder
 from drivers import Driver, expect, with_each_library
@@ -11,11 +8,7 @@ from proxy import Proxy, node_error, pass_on
 
 DENIAL = node_error(401, "UNKNOWN_TOKEN")
 PLACES = 4
-FAILURES_IN_A_ROW = 3
-
-
-def until_asking_for(proxy, count):
-    wait_for(f"a poll for {count} messages", lambda: proxy.next_request().query()["count"] == str(count))
+FAILURES_IN_A_ROW = 8
 
 
 class Patience(unittest.TestCase):
@@ -26,15 +19,15 @@ class Patience(unittest.TestCase):
         def worker_behind(script, **options):
             return driver.client(**Proxy(cluster, "/receive", script).settings("billing")).worker(topic, **options)
 
-        expect(worker_behind([DENIAL] * 100, patient=True).end.take(), outcome="refused", code="UNKNOWN_TOKEN")
+        expect(worker_behind([DENIAL] * 100).end.take(), outcome="refused", code="UNKNOWN_TOKEN")
         # Go's workers are always patient.
         if driver.name != "go":
             cluster.publish(topic, "a")
-            hasty = worker_behind([pass_on, *[DENIAL] * 100])
+            hasty = worker_behind([pass_on, *[DENIAL] * 100], patient=False)
             hasty.settle(hasty.take())
             expect(hasty.end.take(), outcome="refused", code="UNKNOWN_TOKEN")
         cluster.publish(topic, "b", "c")
-        patient = worker_behind([pass_on, *[node_error(403, "DENIED_FOR_A_WHILE")] * 3], patient=True)
+        patient = worker_behind([pass_on, *[node_error(403, "DENIED_FOR_A_WHILE")] * 3])
         patient.settle(expect(patient.take(), body="b"))
         patient.stop_after(expect(patient.take(), body="c"))
         self.assertTrue(driver.log_lines("DENIED_FOR_A_WHILE"))
@@ -60,36 +53,11 @@ class Patience(unittest.TestCase):
             expect(client.publish(topic, "x"), outcome="ok")
 
     @with_each_library
-    def test_a_patient_worker_takes_single_messages_after_three_failures_until_one_succeeds(self, driver, cluster):
-        topic = cluster.new_topic(SLOW_RETRIES)
-        proxy = Proxy(cluster, "/receive")
-        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=PLACES, patient=True)
-        cluster.publish(topic, *"abc")
-        for message in [worker.take() for _ in range(FAILURES_IN_A_ROW)]:
-            worker.settle(message, "fail", reason="the database is away")
-        failed = ["deferred"] * FAILURES_IN_A_ROW
-        cluster.until_states(topic, *failed)
-        until_asking_for(proxy, 1)
-        cluster.publish(topic, *"defgh")
-        single = worker.take()
-        self.assertEqual(cluster.states(topic), [*failed, "in_flight", *["waiting"] * 4])
-        failed_at = time.monotonic()
-        worker.settle(single, "fail", reason="the database is away")
-        single = worker.take()
-        # The second pause lasts 2 s.
-        self.assertGreater(time.monotonic() - failed_at, 1.9)
-        self.assertEqual(cluster.states(topic), [*failed, "deferred", "in_flight", *["waiting"] * 3])
-        worker.settle(single)
-        worker.stop_after(*[worker.take() for _ in range(3)])
-
-    @with_each_library
-    def test_chosen_outcomes_slow_no_worker_down_and_failures_only_a_patient_one(self, driver, cluster):
-        for action, is_patient in [("retry", True), ("bury", True), ("fail", False)]:
-            if driver.name == "go" and not is_patient:
-                continue
+    def test_no_outcome_slows_a_worker_down(self, driver, cluster):
+        for action in ("fail", "retry", "later", "bury"):
             topic = cluster.new_topic(SLOW_RETRIES)
-            cluster.publish(topic, *"abcdefg")
-            worker = driver.client(**cluster.settings("billing")).worker(topic, concurrency=PLACES, patient=is_patient)
+            cluster.publish(topic, *["x"] * (FAILURES_IN_A_ROW + PLACES))
+            worker = driver.client(**cluster.settings("billing")).worker(topic, concurrency=PLACES)
             for _ in range(FAILURES_IN_A_ROW):
                 worker.settle(worker.take(), action, reason="declined", delay=3600)
             worker.stop_after(*[worker.take() for _ in range(PLACES)])

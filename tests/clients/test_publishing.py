@@ -1,6 +1,7 @@
 """A publish ends in one of three ways, and the outcome is true."""
 
 import itertools
+import json
 import unittest
 
 from harness.ports import Ports
@@ -8,7 +9,7 @@ from harness.waiting import wait_for
 
 from cluster import Cluster
 from drivers import expect, play, with_each_library
-from proxy import Answer, Proxy, lose_answer, node_error, pass_on
+from proxy import OF_NODE, Answer, Proxy, lose_answer, node_error, pass_on
 
 ODD_TEXT = 'a b+c&d=%20/?#"\\ Ü€😀'
 
@@ -49,11 +50,39 @@ class Publishing(unittest.TestCase):
         self.assertCountEqual([message["id"] for message in cluster.unfinished(topic)], ids)
 
     @with_each_library
-    def test_headers_that_overflow_the_url_are_refused(self, driver, cluster):
+    def test_overlong_headers_and_names_are_refused(self, driver, cluster):
+        topic = cluster.new_topic()
         shop = driver.client(**cluster.settings("shop"))
         for length in (70_000, 600_000):
-            published = shop.publish("invoices", "x", headers={"a": "x" * length}, timeout=10)
-            expect(published, outcome="refused", code="URL_TOO_LONG")
+            published = shop.publish(topic, "x", headers={"a": "x" * length}, timeout=10)
+            expect(published, outcome="refused", code="INVALID_HEADER")
+            expect(shop.publish("x" * length, "x", timeout=10), outcome="refused", code="URL_TOO_LONG")
+
+    @with_each_library
+    def test_no_key_or_header_is_in_a_url(self, driver, cluster):
+        topic = cluster.new_topic(dedup_key="given", order_key="given")
+        proxy = Proxy(cluster, "/")
+        shop = driver.client(**proxy.settings("shop"))
+        expect(shop.publish(topic, "x", dedup_key="a", order_key="b", headers={"c": "d"}, delay=1), outcome="ok")
+        self.assertEqual([request.path for request in proxy.requests], [f"/publish?topic={topic}"])
+
+    @with_each_library
+    def test_each_message_of_a_batch_has_its_keys_headers_and_delay(self, driver, cluster):
+        topic = cluster.new_topic(dedup_key="given", order_key="given")
+        shop = driver.client(**cluster.settings("shop"))
+        first = {"body": "first", "dedup_key": "1", "order_key": "a", "headers": {"type": ODD_TEXT}}
+        deferred = {"body": "deferred", "dedup_key": "2", "order_key": "b", "delay": 600}
+        last = {"body": "last", "dedup_key": ODD_TEXT, "order_key": "c", "headers": {"other": "1"}}
+        refused = expect(shop.publish_messages(topic, [first, last | {"headers": {"a b": ""}}]), outcome="refused")
+        self.assertIn("message 2", refused.detail)
+        self.assertEqual(cluster.unfinished(topic), [])
+        expect(shop.publish_messages(topic, [first, deferred]), duplicates=0)
+        expect(shop.publish_messages(topic, [first, last]), duplicates=1)
+        expect(shop.publish_messages(topic, []), duplicates=0)
+        self.assertEqual(cluster.states(topic), ["waiting", "deferred", "waiting"])
+        worker = driver.client(**cluster.settings("billing")).worker(topic)
+        worker.settle(expect(worker.take(), **first))
+        worker.stop_after(expect(worker.take(), **last))
 
     @with_each_library
     def test_a_batch_is_stored_whole_and_a_delay_defers(self, driver, cluster):
@@ -96,7 +125,7 @@ class Publishing(unittest.TestCase):
     @with_each_library
     def test_one_node_that_lacks_the_token_is_left_for_good(self, driver, cluster):
         topic = cluster.new_topic()
-        proxy = Proxy(cluster, "/pub", [node_error(401, "UNKNOWN_TOKEN")])
+        proxy = Proxy(cluster, "/publish", [node_error(401, "UNKNOWN_TOKEN")])
         shop = driver.client(**cluster.settings("shop") | {"servers": [proxy.url, *cluster.urls()]})
         for number in range(1, 6):
             expect(shop.publish(topic, "x"), id=f"{number:016x}")
@@ -107,6 +136,8 @@ class Publishing(unittest.TestCase):
         cases = [
             (Answer(200, b"OK"), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(200, b"<html>Sign in</html>"), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(200, b"OK", dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(200, b"{}", dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(204, b""), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(307, b"", {"Location": "/ping"}), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(403, b'{"message":"Forbidden"}'), "unknown", "UNEXPECTED_ANSWER"),
@@ -118,7 +149,7 @@ class Publishing(unittest.TestCase):
         for answer, outcome, code in cases:
             # A wait beyond the timeout ends the call at once.
             answer.headers["Retry-After"] = "3600"
-            shop = driver.client(**Proxy(cluster, "/pub", [answer]).settings("shop"))
+            shop = driver.client(**Proxy(cluster, "/publish", [answer]).settings("shop"))
             expect(shop.publish("invoices", "x"), outcome=outcome, code=code)
 
     @with_each_library
@@ -131,12 +162,11 @@ class Publishing(unittest.TestCase):
     def test_a_lost_answer_is_not_forgotten(self, driver, cluster):
         topic = cluster.new_topic(dedup_key="body")
         for status, code in [(401, "UNKNOWN_TOKEN"), (400, "KEY_MISSING"), (503, "TOPIC_FULL")]:
-            proxy = Proxy(cluster, "/pub", [lose_answer, node_error(status, code, {"Retry-After": "3600"})])
+            proxy = Proxy(cluster, "/publish", [lose_answer, node_error(status, code, {"Retry-After": "3600"})])
             expect(driver.client(**proxy.settings("shop")).publish(topic, "x"), outcome="unknown", code=code)
-        proxy = Proxy(cluster, "/pub", [lose_answer])
+        proxy = Proxy(cluster, "/publish", [lose_answer])
         expect(driver.client(**proxy.settings("shop")).publish(topic, "y"), is_duplicate=True)
         self.assertEqual(len(cluster.unfinished(topic)), 2)
-        self.assertEqual(driver.log_lines("may be stored twice", topic), [])
 
     @with_each_library
     def test_a_handler_that_publishes_its_own_message_with_a_delay_gets_no_ok(self, driver, cluster):
@@ -150,11 +180,11 @@ class Publishing(unittest.TestCase):
             answer.headers["retry-after"] = "3600"
             return answer
 
-        proxy = Proxy(cluster, "/pub", [node_error(503, "DISK_FULL"), pass_on, end_the_call])
+        proxy = Proxy(cluster, "/publish", [node_error(503, "DISK_FULL"), pass_on, end_the_call])
         published = driver.client(**proxy.settings("shop")).publish(topic, message.body, delay=600)
         worker.stop_after(message)
         expect(published, outcome="not stored", code="DUPLICATE_IN_FLIGHT")
-        self.assertEqual([request.headers["X-NSQ-Repeat"] for request in proxy.requests], [None] * 3)
+        self.assertEqual([request.age_s() for request in proxy.requests], [0] * 3)
 
     @with_each_library
     def test_a_delayed_publish_whose_answer_is_lost_gets_ok_while_its_message_is_in_flight(self, driver, cluster):
@@ -165,36 +195,68 @@ class Publishing(unittest.TestCase):
             request.forward()
             wait_for("the delivery", worker.qsize)
 
-        proxy = Proxy(cluster, "/pub", [lose_answer_after_delivery, node_error(503, "DISK_FULL")])
+        proxy = Proxy(cluster, "/publish", [lose_answer_after_delivery, node_error(503, "DISK_FULL")])
         published = driver.client(**proxy.settings("shop")).publish(topic, "x", delay=0.001)
         message = worker.take()
         worker.stop_after(message)
         expect(published, outcome="ok", id=message.id, is_duplicate=True)
-        self.assertEqual([request.headers["X-NSQ-Repeat"] for request in proxy.requests], [None, "true", "true"])
+        self.assertEqual([request.age_s() > 0 for request in proxy.requests], [False, True, True])
 
     @with_each_library
-    def test_a_topic_without_dedup_key_is_logged_once(self, driver, cluster):
+    def test_a_call_stores_its_messages_once_and_equal_calls_stay_apart(self, driver, cluster):
         topic = cluster.new_topic()
-        proxy = Proxy(cluster, "/pub", [lose_answer, pass_on, lose_answer])
+        proxy = Proxy(cluster, "/publish", [lose_answer, pass_on] * 3)
         shop = driver.client(**proxy.settings("shop"))
-        for body in "ab":
-            expect(shop.publish(topic, body), outcome="ok")
-        self.assertEqual(len(driver.log_lines("may be stored twice", topic)), 1)
+        for _ in range(2):
+            expect(shop.publish(topic, "x"), outcome="ok", is_duplicate=True)
+        expect(shop.publish_batch(topic, ["x", "x"]), outcome="ok", duplicates=2)
+        self.assertEqual(len(cluster.unfinished(topic)), 4)
+        ids = [request.call_id() for request in proxy.requests]
+        self.assertEqual(ids[::2], ids[1::2])
+        self.assertEqual(len(set(ids)), 3)
 
     @with_each_library
-    def test_dropped_headers_are_noticed(self, driver, cluster):
-        def ignore_headers(request):
-            request.path = request.path.replace("header.", "ignored.")
-            return request.forward()
+    def test_a_retry_gives_the_age_of_the_first_unknown_attempt_and_a_forgotten_call_ends(self, driver, cluster):
+        unknown = node_error(503, "TIMED_OUT", {"Retry-After": "1"})
+        script = [node_error(503, "DISK_FULL"), unknown, unknown, node_error(503, "CALL_FORGOTTEN")]
+        proxy = Proxy(cluster, "/publish", script)
+        published = driver.client(**proxy.settings("shop")).publish("invoices", "x")
+        expect(published, outcome="unknown", code="CALL_FORGOTTEN")
+        first, second, third, fourth = [request.age_s() for request in proxy.requests]
+        self.assertEqual([first, second], [0, 0])
+        self.assertGreater(third, 1)
+        self.assertGreater(fourth, third + 1)
 
-        shop = driver.client(**Proxy(cluster, "/pub", [ignore_headers]).settings("shop"))
-        published = shop.publish(cluster.new_topic(), "x", headers={"type": "invoice"})
-        expect(published, outcome="unknown", code="HEADERS_NOT_CONFIRMED")
+    @with_each_library
+    def test_a_cluster_that_checks_no_ids_is_logged_once(self, driver, cluster):
+        unchecked = Answer(200, json.dumps({"once": False}).encode(), OF_NODE)
+        shop = driver.client(**Proxy(cluster, "/publish", usual_step=unchecked).settings("shop"))
+        expect(shop.publish("invoices", "a"), outcome="ok", id=None, is_duplicate=False)
+        expect(shop.publish_batch("invoices", ["b"]), outcome="ok", duplicates=None)
+        self.assertEqual(len(driver.log_lines("may be stored twice")), 1)
+
+    @with_each_library
+    def test_a_node_without_the_route_is_passed_over_or_asks_for_an_upgrade(self, driver, cluster):
+        topic = cluster.new_topic()
+        old = Proxy(cluster, "/", usual_step=node_error(404, "NOT_FOUND"))
+        shop = driver.client(**cluster.settings("shop") | {"servers": [old.url, *cluster.urls()]})
+        expect(shop.publish(topic, "x"), outcome="ok")
+        published = driver.client(**old.settings("shop")).publish(topic, "x", timeout=3)
+        self.assertIn("upgrade the cluster", expect(published, code="NOT_FOUND").detail)
+        self.assertNotEqual(published.outcome, "refused")
+        self.assertEqual({request.path for request in old.requests}, {f"/publish?topic={topic}"})
+
+    @with_each_library
+    def test_the_final_error_keeps_a_nodes_last_answer(self, driver, cluster):
+        script = [node_error(503, "RECOVERING"), node_error(503, "DISK_FULL"), None]
+        proxy = Proxy(cluster, "/publish", script, usual_step=Answer(502, b"", {"Retry-After": "3600"}))
+        expect(driver.client(**proxy.settings("shop")).publish("invoices", "x"), outcome="unknown", code="DISK_FULL")
+        self.assertEqual(len(proxy.requests), 4)
 
     @with_each_library
     def test_waits_grow_and_honour_retry_after(self, driver, cluster):
         script = [node_error(503, "TIMED_OUT", {"Retry-After": "1"}), *[Answer(502, b"")] * 4, node_error(400, "END")]
-        proxy = Proxy(cluster, "/pub", script)
+        proxy = Proxy(cluster, "/publish", script)
         expect(driver.client(**proxy.settings("shop")).publish("invoices", "x"), code="END")
         waits = [later.arrived_at - earlier.arrived_at for earlier, later in itertools.pairwise(proxy.requests)]
         self.assertGreater(waits[0], 1)
@@ -202,7 +264,7 @@ class Publishing(unittest.TestCase):
 
     @with_each_library
     def test_calls_share_a_budget_of_retries(self, driver, cluster):
-        proxy = Proxy(cluster, "/pub", itertools.repeat(node_error(503, "EXITING")))
+        proxy = Proxy(cluster, "/publish", itertools.repeat(node_error(503, "EXITING")))
         shop = driver.client(**proxy.settings("shop"))
         for call in [shop.begin_publish("invoices", "x", timeout=3) for _ in range(30)]:
             self.assertIn(call.take().outcome, ("unknown", "not stored"))

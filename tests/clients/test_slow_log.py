@@ -8,7 +8,6 @@ from cluster import SLOW_RETRIES, shared_cluster
 from drivers import Driver, Mailbox, expect
 from proxy import Answer, Proxy, Request, node_error, with_long_lease
 
-FAILURES_IN_A_ROW = 3
 # The first may have begun before the logger hung.
 RENEWALS = 3
 
@@ -26,7 +25,7 @@ class SlowLog(unittest.TestCase):
         self.addCleanup(self.driver.process.kill)
         self.proxy = Proxy(self.cluster, "/", usual_step=with_long_lease)
         billing = self.driver.client(**self.proxy.settings("billing"))
-        self.worker = billing.worker(self.topic, concurrency=2, lease=3, patient=True)
+        self.worker = billing.worker(self.topic, concurrency=2, lease=3)
         self.cluster.publish(self.topic, "slow")
         self.worker.take()
 
@@ -44,11 +43,10 @@ class SlowLog(unittest.TestCase):
         wait_for("more renewals", lambda: self.renewals() >= before + RENEWALS)
         self.worker.health()
 
-    def test_the_line_about_failing_handlers(self) -> None:
-        log = self.hold_log("keeps failing")
-        for _ in range(FAILURES_IN_A_ROW):
-            self.cluster.publish(self.topic, "failing")
-            self.worker.settle(self.worker.take(), "fail", reason="declined")
+    def test_the_line_about_a_failed_handler(self) -> None:
+        log = self.hold_log("the handler failed")
+        self.cluster.publish(self.topic, "failing")
+        self.worker.settle(self.worker.take(), "fail", reason="declined")
         self.expect_renewals_while_held(log)
 
     def test_the_line_about_a_denial(self) -> None:

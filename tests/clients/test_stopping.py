@@ -94,7 +94,7 @@ class Stopping(unittest.TestCase):
         denying[0].script = iter([with_short_wait])
         down = Proxy(cluster, "/", usual_step=Answer(502, b"Bad Gateway"))
         servers = [proxy.url for proxy in [*denying, down]]
-        worker = driver.client(servers=servers, token=cluster.token("billing")).worker(topic, patient=True)
+        worker = driver.client(servers=servers, token=cluster.token("billing")).worker(topic)
         wait_for("a second round of denials", lambda: len(denying[1].requests) > 1)
         state = worker.health().state
         worker.stop_after()

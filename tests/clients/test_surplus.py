@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import socket
 import ssl
 import threading
@@ -21,8 +22,10 @@ READ_BYTES = 8 << 10
 
 
 def ok(message_id: str, length: int = 0) -> bytes:
-    start = f"HTTP/1.1 200 OK\r\nX-NSQ-Content-Type: nsq\r\nX-NSQ-Id: {message_id}\r\nContent-Length: 2\r\nX-Padding: x"
-    return (start.ljust(length - len("\r\n\r\nOK"), "x") + "\r\n\r\nOK").encode()
+    body = json.dumps({"once": True, "id": message_id})
+    start = f"HTTP/1.1 200 OK\r\nX-NSQ-Content-Type: nsq\r\nContent-Length: {len(body)}\r\nX-Padding: x"
+    end = f"\r\n\r\n{body}"
+    return (start.ljust(length - len(end), "x") + end).encode()
 
 
 SURPLUS = ok("surplus")
@@ -78,7 +81,7 @@ def writing(data: bytes) -> Callable[[Request], None]:
 
 def settings(cluster: Cluster, step: Callable[[Request], None], is_secure: bool) -> dict[str, object]:
     """The proxy refuses every publish after the first."""
-    proxy = Proxy(cluster, "/pub", [step], REFUSAL, handler=Secure if is_secure else KeptAlive)
+    proxy = Proxy(cluster, "/publish", [step], REFUSAL, handler=Secure if is_secure else KeptAlive)
     url = proxy.url.replace("http:", "https:") if is_secure else proxy.url
     return {"servers": [url], "ca_file": cluster.ca_file}
 

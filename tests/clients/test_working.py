@@ -10,7 +10,7 @@ from harness.waiting import wait_for
 
 from cluster import BINARY, SLOW_RETRIES, Cluster, run, shared_cluster
 from drivers import Driver, expect, play, shared_drivers, with_each_library, with_each_library_but_go
-from proxy import OF_NODE, Answer, HeldAnswer, Proxy, lose_answer, pass_on
+from proxy import OF_NODE, Answer, HeldAnswer, Proxy, lose_answer, node_error, pass_on
 
 
 class Working(unittest.TestCase):
@@ -18,7 +18,7 @@ class Working(unittest.TestCase):
     def test_the_handler_chooses_the_outcome_and_the_reason(self, driver, cluster):
         topic = cluster.new_topic(SLOW_RETRIES)
         cluster.publish(topic, "finish", "fail", "retry", "bury")
-        worker = driver.client(**cluster.settings("billing")).worker(topic, concurrency=4)
+        worker = driver.client(**cluster.settings("billing")).worker(topic, concurrency=4, typed_reasons=False)
         for message in [worker.take() for _ in range(4)]:
             worker.settle(message, message.body, reason=f"{message.body} für " + "😀" * 300, delay=1)
         worker.stop_after(expect(worker.take(), body="retry", attempts=2))
@@ -26,11 +26,49 @@ class Working(unittest.TestCase):
         reasons = [message["failure"]["reason"][:10] for message in cluster.unfinished(topic)]
         self.assertEqual(reasons, ["fail für 😀", "bury für 😀"])
 
+    @with_each_library
+    def test_later_spends_no_attempt_and_a_handler_knows_its_last(self, driver, cluster):
+        topic = cluster.new_topic({"max_attempts": "2"})
+        cluster.publish(topic, "x")
+        worker = driver.client(**cluster.settings("billing")).worker(topic)
+        worker.settle(expect(worker.take(), attempts=1, is_last_attempt=False), "later", delay=0)
+        worker.settle(expect(worker.take(), attempts=1, is_last_attempt=False), "fail", reason="declined")
+        worker.settle(expect(worker.take(), attempts=2, is_last_attempt=True), "later", delay=0)
+        last = expect(worker.take(), attempts=2, is_last_attempt=True)
+        worker.stop_after(last, action="later", delay=600, reason="the provider is away")
+        [message] = cluster.unfinished(topic)
+        self.assertEqual(message["state"], "deferred")
+        self.assertIn("the provider is away", json.dumps(message))
+        self.assertEqual(len(driver.log_lines("the handler failed", topic)), 1)
+
+    @with_each_library
+    def test_later_is_a_retry_on_the_schedule_at_a_node_that_refuses_it(self, driver, cluster):
+        def refuse_later(request):
+            return node_error(400, "INVALID_REQUEST") if "later" in request.actions() else request.forward()
+
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/settle", usual_step=refuse_later)
+        worker = driver.client(**proxy.settings("billing")).worker(topic)
+        worker.stop_after(worker.take(), action="later", delay=1)
+        [later], [retry] = [json.loads(request.body)["items"] for request in proxy.requests]
+        self.assertEqual([later["delay"], retry["action"], retry.get("delay")], ["1000ms", "retry", None])
+        self.assertEqual(cluster.states(topic), ["deferred"])
+
+    def test_a_python_handler_that_returns_false_has_failed(self):
+        cluster = shared_cluster()
+        for name in ("python", "asyncio"):
+            topic = cluster.new_topic(SLOW_RETRIES)
+            cluster.publish(topic, "x")
+            worker = shared_drivers(False)[name].client(**cluster.settings("billing")).worker(topic)
+            worker.stop_after(worker.take(), action="false")
+            self.assertIn("returned False", cluster.unfinished(topic)[0]["failure"]["reason"])
+
     @with_each_library_but_go
     def test_a_typed_reason_names_the_error_and_its_root_cause(self, driver, cluster):
         topic = cluster.new_topic(SLOW_RETRIES)
         cluster.publish(topic, "declined", "😀" * 300)
-        worker = driver.client(**cluster.settings("billing")).worker(topic, concurrency=2, typed_reasons=True)
+        worker = driver.client(**cluster.settings("billing")).worker(topic, concurrency=2)
         messages = [worker.take() for _ in range(2)]
         worker.ask_to_stop()
         for message in messages:
@@ -86,7 +124,7 @@ class Working(unittest.TestCase):
         cluster.publish(topic, *"abcde")
         held = HeldAnswer()
         proxy = Proxy(cluster, "/settle", [held])
-        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=5)
+        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=5, typed_reasons=False)
         first, buried, *others = [worker.take() for _ in range(5)]
         worker.ask_to_stop()
         worker.settle(first, "fail", reason="declined")
@@ -207,14 +245,14 @@ class Working(unittest.TestCase):
         self.assertIn("nsquorum token new NAME --consume invoices/billing", end.detail)
 
     @with_each_library
-    def test_the_advised_command_makes_a_channel_with_a_retry_schedule(self, driver, cluster):
+    def test_the_advised_command_makes_a_channel_with_many_attempts(self, driver, cluster):
         topic = f"advised-{driver.name}"
         billing = driver.client(**cluster.settings("billing"))
         [advice] = re.findall(r"nsquorum (channel set .*)", billing.worker(topic).end.take().detail)
         run(BINARY, *advice.split(), env=cluster.environment("ops"))
         settings = json.loads(cluster.request("GET", "/topic/settings", topic=topic))
-        self.assertRegex(json.dumps(settings["channels"]), r'"retry": "\d')
+        self.assertRegex(json.dumps(settings["channels"]), r'"max_attempts": "?30')
         cluster.publish(topic, "x")
-        worker = billing.worker(topic)
+        worker = billing.worker(topic, typed_reasons=False)
         worker.stop_after(worker.take(), action="fail", reason="declined")
         self.assertEqual(cluster.unfinished(topic)[0]["failure"]["reason"], "declined")

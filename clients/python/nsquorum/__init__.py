@@ -2,8 +2,9 @@
 
 from ._client import AsyncClient, Client
 from ._health import Health
-from ._message import Bury, Message, Retry
+from ._message import Bury, Later, Message, Retry
 from ._outcomes import Error, Published, PublishedBatch, Refused, Stuck, Unavailable
+from ._publishing import Outgoing
 from ._worker import AsyncWorker, Worker
 
 __all__ = [
@@ -13,7 +14,9 @@ __all__ = [
     "Client",
     "Error",
     "Health",
+    "Later",
     "Message",
+    "Outgoing",
     "Published",
     "PublishedBatch",
     "Refused",

@@ -6,17 +6,17 @@ import time
 
 class Addresses:
     def __init__(self) -> None:
-        self._silent_at: dict[str, float] = {}
+        self._failed_at: dict[str, float] = {}
 
-    def note_silence(self, address: str) -> None:
-        self._silent_at[address] = time.monotonic()
+    def note_failure(self, address: str) -> None:
+        self._failed_at[address] = time.monotonic()
 
-    def silent_at(self, address: str) -> float:
-        return self._silent_at.get(address, -math.inf)
+    def failed_at(self, address: str) -> float:
+        return self._failed_at.get(address, -math.inf)
 
     def in_order(self, resolved: list[str]) -> list[str]:
-        """The address that was silent most recently comes last. Forgets addresses that the name has lost."""
-        for address in list(self._silent_at):
+        """The address that has failed most recently comes last. Forgets addresses that the name has lost."""
+        for address in list(self._failed_at):
             if address not in resolved:
-                self._silent_at.pop(address, None)
-        return sorted(resolved, key=self.silent_at)
+                self._failed_at.pop(address, None)
+        return sorted(resolved, key=self.failed_at)

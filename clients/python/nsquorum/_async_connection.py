@@ -1,10 +1,8 @@
 """One connection in an event loop."""
 
 import asyncio
-import contextlib
 import sys
 import time
-from collections.abc import AsyncIterator
 from typing import cast
 
 from ._http import Response, ResponseReader, Send
@@ -128,14 +126,15 @@ async def connect(send: Send) -> Connection:
     async with timeout(deadline - time.monotonic()):
         addresses = node.addresses.in_order(await node.resolver.resolve(node.host, node.port))
     for address in addresses[:-1]:
-        with contextlib.suppress(OSError):
+        try:
             connection = await connect_tcp(send, address, (deadline - time.monotonic()) / len(addresses))
             break
+        except (OSError, asyncio.TimeoutError):
+            node.addresses.note_failure(address)
     else:
-        address = addresses[-1]
-        connection = await connect_tcp(send, address, deadline - time.monotonic())
+        connection = await connect_tcp(send, addresses[-1], deadline - time.monotonic())
     try:
-        async with silence_limit(node, address, deadline - time.monotonic()):
+        async with timeout(deadline - time.monotonic()):
             await connection.start_tls(node)
     except BaseException:
         connection.close()
@@ -146,17 +145,6 @@ async def connect(send: Send) -> Connection:
 async def connect_tcp(send: Send, address: str, limit_s: float) -> Connection:
     send.address = address
     connection = Connection(address)
-    async with silence_limit(send.node, address, limit_s):
+    async with timeout(limit_s):
         await asyncio.get_running_loop().create_connection(lambda: connection, address, send.node.port)
     return connection
-
-
-@contextlib.asynccontextmanager
-async def silence_limit(node: Node, address: str, limit_s: float) -> AsyncIterator[None]:
-    try:
-        async with timeout(limit_s):
-            yield
-    except asyncio.TimeoutError:
-        node.addresses.note_silence(address)
-        # Before Python 3.11, asyncio's error is no OSError.
-        raise TimeoutError("timed out") from None

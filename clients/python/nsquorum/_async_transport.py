@@ -53,8 +53,6 @@ class AsyncTransport:
             response = await connection.exchange(send)
             return response
         except OSError as error:
-            if isinstance(error, TimeoutError):
-                send.node.addresses.note_silence(connection.address)
             return NoResponse(error, was_sent=True)
         finally:
             if response and response.keeps_connection:

@@ -5,7 +5,6 @@ import os
 import socket
 import ssl
 import time
-from collections.abc import Iterator
 
 from ._http import NoResponse, Response, ResponseReader, Send, Sleep, Steps, T
 from ._pool import Pool, is_readable
@@ -24,15 +23,6 @@ def time_left(deadline: float) -> float:
     return left
 
 
-@contextlib.contextmanager
-def noting_silence(node: Node, address: str) -> Iterator[None]:
-    try:
-        yield
-    except TimeoutError:
-        node.addresses.note_silence(address)
-        raise
-
-
 def connect(send: Send) -> "Connection":
     """The addresses of a name share the time, whereas `create_connection` would give all of it to each."""
     node = send.node
@@ -40,20 +30,20 @@ def connect(send: Send) -> "Connection":
     found = socket.getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)
     addresses = node.addresses.in_order([str(address[0]) for *_, address in found])
     for address in addresses[:-1]:
-        with contextlib.suppress(OSError):
+        try:
             tcp = connect_tcp(send, address, time_left(deadline) / len(addresses))
             break
+        except OSError:
+            node.addresses.note_failure(address)
     else:
         address = addresses[-1]
         tcp = connect_tcp(send, address, time_left(deadline))
-    with noting_silence(node, address):
-        return Connection(node, address, tcp, deadline)
+    return Connection(node, address, tcp, deadline)
 
 
 def connect_tcp(send: Send, address: str, limit_s: float) -> socket.socket:
     send.address = address
-    with noting_silence(send.node, address):
-        return socket.create_connection((address, send.node.port), limit_s)
+    return socket.create_connection((address, send.node.port), limit_s)
 
 
 class Connection:
@@ -120,8 +110,7 @@ class BlockingTransport:
         send.address = connection.address
         response = None
         try:
-            with noting_silence(send.node, connection.address):
-                response = connection.exchange(send)
+            response = connection.exchange(send)
             return response
         except OSError as error:
             return NoResponse(error, was_sent=True)

@@ -34,8 +34,7 @@ LAST_REPORT_TIMEOUT_S = 1
 EXTENSIONS_PER_LEASE = 3
 # After a failed extension.
 EXTENSION_PAUSE_S = 1
-# Without a schedule, a failing message comes again at once.
-ADVISED_SETTINGS = "http_receive=on max_attempts=8 retry=10s,1m,1h"
+ADVISED_SETTINGS = "http_receive=on max_attempts=30"
 
 Items = list[dict[str, str]]
 
@@ -110,7 +109,7 @@ class Channel:
     def _advice(self, code: str) -> str:
         command = f"nsquorum channel set {self.topic} {self.name} {ADVISED_SETTINGS}"
         if code == "HTTP_RECEIVE_OFF":
-            return f". Run this, but keep any max_attempts and retry that the channel has: {command}"
+            return f". Run this, but keep any max_attempts that the channel has: {command}"
         if code in ("CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND"):
             return f". Check the spelling with `nsquorum channel list`. If the channel is new, run: {command}"
         if code in ("MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN"):
@@ -129,6 +128,7 @@ class Channel:
                 dedup_key=item.get("dedup_key"),
                 order_key=item.get("order_key"),
                 timestamp=read_timestamp(item["timestamp"]),
+                is_last_attempt=item.get("last_attempt", False),
                 _lease=Lease(item["receipt"], began_at + self.lease_s, began_at + self._extension_interval_s),
             )
             for item in answer["messages"]
@@ -164,9 +164,12 @@ class Channel:
                 # One invalid item refuses the whole request.
                 for settlement in settlements:
                     yield from self.settle([settlement])
-            elif isinstance(error, Refused) and first.action == "bury":
-                log.error("cannot bury message %s of %s, so it is retried: %s", first.job.message.id, self.topic, error)
-                yield from self.settle([replace(first, action="retry")])
+            elif isinstance(error, Refused) and first.action in ("bury", "later"):
+                # A channel without max_attempts refuses the one, and a node of 0.6.0 the other.
+                verb = "bury" if first.action == "bury" else "put back"
+                message_id = first.job.message.id
+                log.error("cannot %s message %s of %s, so it is retried: %s", verb, message_id, self.topic, error)
+                yield from self.settle([replace(first, action="retry", delay_s=None)])
             else:
                 log.error("cannot settle %d messages of %s, which may repeat: %s", len(settlements), self.topic, error)
             return

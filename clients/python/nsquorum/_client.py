@@ -11,7 +11,7 @@ from ._durations import Duration, seconds
 from ._handling import Options
 from ._message import Message
 from ._outcomes import Published, PublishedBatch
-from ._publishing import Publisher
+from ._publishing import Outgoing, Publisher
 from ._retries import Budget, Call, Cluster
 from ._settings import find_nodes
 from ._tls import File
@@ -22,9 +22,9 @@ LEASE_S = 60
 Transport = TypeVar("Transport")
 
 
-def options_of(concurrency: int, patient: bool, typed_reasons: bool, handler_timeout: Duration | None) -> Options:
+def options_of(concurrency: int, typed_reasons: bool, handler_timeout: Duration | None) -> Options:
     handler_timeout_s = None if handler_timeout is None else seconds("handler_timeout", handler_timeout)
-    return Options(concurrency, patient, typed_reasons, handler_timeout_s)
+    return Options(concurrency, typed_reasons, handler_timeout_s)
 
 
 class BaseClient(Generic[Transport]):
@@ -78,13 +78,14 @@ class Client(BaseClient[BlockingTransport]):
     ) -> Published:
         """Returns once the message is stored, or raises `Refused` or `Unavailable`."""
         call = self._call(timeout)
-        steps = self._publisher.publish(call, topic, body, dedup_key, order_key, delay, headers)
+        message = Outgoing(body, dedup_key=dedup_key, order_key=order_key, delay=delay, headers=headers)
+        steps = self._publisher.publish(call, topic, message)
         return self._transport.run(steps)
 
     def publish_batch(
         self,
         topic: str,
-        bodies: Iterable[bytes | str],
+        bodies: Iterable[bytes | str | Outgoing],
         *,
         order_key: str | None = None,
         headers: Mapping[str, str] | None = None,
@@ -104,18 +105,18 @@ class Client(BaseClient[BlockingTransport]):
         concurrency: int = 1,
         lease: Duration = LEASE_S,
         client_id: str | None = None,
-        patient: bool = False,
-        typed_reasons: bool = False,
+        patient: bool = True,
+        typed_reasons: bool = True,
         handler_timeout: Duration | None = None,
     ) -> Worker:
         """Makes a worker for `run` or `start`. A handler finishes its message by returning, and fails it by raising.
 
-        A `patient` worker outlasts denials once it has been served, and slows down while its handlers fail.
+        A `patient` worker outlasts denials once it has been served.
         `typed_reasons` adds an exception's type and root cause to the reason.
         After `handler_timeout` a lease is not extended any more. The handler's thread cannot be cancelled.
         """
         source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id, patient)
-        options = options_of(concurrency, patient, typed_reasons, handler_timeout)
+        options = options_of(concurrency, typed_reasons, handler_timeout)
         return Worker(source, handler, options)
 
     def close(self) -> None:
@@ -147,13 +148,14 @@ class AsyncClient(BaseClient[AsyncTransport]):
     ) -> Published:
         """Returns once the message is stored, or raises `Refused` or `Unavailable`."""
         call = self._call(timeout)
-        steps = self._publisher.publish(call, topic, body, dedup_key, order_key, delay, headers)
+        message = Outgoing(body, dedup_key=dedup_key, order_key=order_key, delay=delay, headers=headers)
+        steps = self._publisher.publish(call, topic, message)
         return await self._transport.run_in_turn(steps, call.deadline)
 
     async def publish_batch(
         self,
         topic: str,
-        bodies: Iterable[bytes | str],
+        bodies: Iterable[bytes | str | Outgoing],
         *,
         order_key: str | None = None,
         headers: Mapping[str, str] | None = None,
@@ -173,18 +175,18 @@ class AsyncClient(BaseClient[AsyncTransport]):
         concurrency: int = 1,
         lease: Duration = LEASE_S,
         client_id: str | None = None,
-        patient: bool = False,
-        typed_reasons: bool = False,
+        patient: bool = True,
+        typed_reasons: bool = True,
         handler_timeout: Duration | None = None,
     ) -> AsyncWorker:
         """Makes a worker for `run` or `start`. A handler finishes its message by returning, and fails it by raising.
 
-        A `patient` worker outlasts denials once it has been served, and slows down while its handlers fail.
+        A `patient` worker outlasts denials once it has been served.
         `typed_reasons` adds an exception's type and root cause to the reason.
         After `handler_timeout` a handler is cancelled, and its lease is not extended any more.
         """
         source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id, patient)
-        options = options_of(concurrency, patient, typed_reasons, handler_timeout)
+        options = options_of(concurrency, typed_reasons, handler_timeout)
         return AsyncWorker(source, handler, options)
 
     async def close(self) -> None:

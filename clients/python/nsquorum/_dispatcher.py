@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from ._async_transport import AsyncTransport
 from ._channel import ITEMS_MAX, Channel
-from ._handling import Handling, Options
+from ._handling import CANCELLED_BY_CLOSE, Handling, Options
 from ._health import Health
 from ._http import Steps
 from ._job import Identity, Job, Settlement
@@ -26,7 +26,6 @@ class Dispatcher:
         self._channel = channel
         self._concurrency = options.concurrency
         self._handling = Handling(channel, handler, options, can_cancel)
-        self._backoff = self._handling.backoff
         self._transport = AsyncTransport()
         # A message keeps its place until it is settled, which bounds the queues.
         self._held: set[Job] = set()
@@ -50,6 +49,21 @@ class Dispatcher:
         """Safe in any thread, and in a signal handler."""
         self._is_stopping = True
 
+    def cancel_handlers(self) -> int:
+        """Gives their messages back for one lease, because a cancelled handler may go on. Returns their number."""
+        now = time.monotonic()
+        jobs = [job for job in self._held if job.is_running and job.began_at <= now and not job.is_overdue]
+        for job in jobs:
+            job.is_given_back = job.is_cancelled = job.is_overdue = True
+            job.overdue_at = now
+            if job.task:
+                job.task.cancel()
+            # A job of its own, so that the worker ends only after both this settlement and the handler.
+            given_back = Job(job.message)
+            self._held.add(given_back)
+            self._failed.put_nowait(Settlement(given_back, "later", CANCELLED_BY_CLOSE, self._channel.lease_s))
+        return len(jobs)
+
     def health(self) -> Health:
         """Safe in any thread."""
         contact = self._channel.contact
@@ -57,7 +71,7 @@ class Dispatcher:
         if self._has_ended or self.fatal or (self._is_stopping and not self._has_begun):
             return Health("stopped", last_error)
         # An outage also ends all leases, but restarting the worker would not help.
-        if contact.state == "working" and self._is_every_place(Job.runs_without_lease):
+        if contact.state == "working" and self._is_every_place(Job.seems_hung):
             return Health("stuck", last_error)
         return Health(contact.state, last_error)
 
@@ -94,7 +108,7 @@ class Dispatcher:
     async def _receive(self) -> None:
         try:
             while not self._is_stopping:
-                count = self._backoff.allowed(min(self._free_places(), ITEMS_MAX))
+                count = min(self._free_places(), ITEMS_MAX)
                 if count > 0:
                     await self._poll(self._channel.receive(count, lambda: self._is_stopping), count, [])
                 else:
@@ -124,18 +138,15 @@ class Dispatcher:
         job = Job(message)
         self._held.add(job)
         self._newest[identity] = job
-        # The poll may be older than the backoff.
-        if not self._backoff.allowed(1):
-            self._succeeded.put_nowait(Settlement(job, "return"))
-            return
-        self._backoff.note_start(job)
         job.is_running = True
         job.task = asyncio.create_task(self._handle(job))
 
     async def _handle(self, job: Job) -> None:
         settlement = Settlement(job, "return") if self._is_stopping else await self._handling.run(job)
         job.is_running = False
-        if settlement.action in ("finish", "return"):
+        if job.is_given_back:
+            self._release([settlement])
+        elif settlement.action in ("finish", "return"):
             self._succeeded.put_nowait(settlement)
         else:
             self._failed.put_nowait(settlement)
@@ -162,7 +173,7 @@ class Dispatcher:
                 await self._settle(settlements)
 
     def _may_receive_with(self, settlements: list[Settlement]) -> bool:
-        if self._is_stopping or self.fatal or self._backoff.is_active():
+        if self._is_stopping or self.fatal:
             return False
         return self._channel.is_durable and all(settlement.action == "finish" for settlement in settlements)
 
@@ -193,7 +204,7 @@ class Dispatcher:
             if self._is_blocked_for_good():
                 detail = f"all handlers of {self.name} have been overdue for a whole lease: restart the process"
                 raise Stuck("STUCK", detail)
-            # A pause may have ended, and `stop` cannot set the event from another thread.
+            # `stop` cannot set the event from another thread.
             self._changed.set()
 
     def _is_blocked_for_good(self) -> bool:

@@ -8,18 +8,16 @@ from dataclasses import dataclass
 
 from ._http import NoResponse, Request, Response
 
+# Another address would answer the same, but only for a while.
+CLUSTER_WIDE_CODES = {"DUPLICATE_IN_FLIGHT", "TOO_MANY_DEFERRED", "TOO_MANY_TOPICS", "TOPIC_FULL"}
 # After any other 5xx, the message may be stored.
-NOT_STORED_CODES = {
+NOT_STORED_CODES = CLUSTER_WIDE_CODES | {
     "AUTH_FAILED",
     "DISK_FULL",
-    "DUPLICATE_IN_FLIGHT",
     "NO_MEMORY_FOR_TOPIC",
     "RECOVERING",
     "RESTORING",
-    "TOO_MANY_DEFERRED",
     "TOO_MANY_NEW_TOPICS",
-    "TOO_MANY_TOPICS",
-    "TOPIC_FULL",
     "TOPIC_STOPPED",
 }
 CERTIFICATE_ERROR = re.compile(r"CERTIFICATE|UNKNOWN_CA")
@@ -41,6 +39,12 @@ class Failure:
     detail: str
     retry_after_s: float = 0
 
+    def is_answer_of_node(self) -> bool:
+        return self.code not in ("NO_ANSWER", "UNEXPECTED_ANSWER", "BAD_CERTIFICATE")
+
+    def blames_address(self) -> bool:
+        return self.kind is not Kind.REFUSED and self.code not in CLUSTER_WIDE_CODES
+
 
 def is_from_node(response: Response) -> bool:
     """A proxy's own answer, whatever its status, does not say what the node behind it has done."""
@@ -59,8 +63,8 @@ def of_silence(silence: NoResponse) -> Failure:
 def of_response(request: Request, response: Response) -> Failure:
     # A node or a proxy gives these before it handles the request, and a node adds none of its headers.
     if response.status in (414, 431):
-        return Failure(Kind.REFUSED, "URL_TOO_LONG", "the names, keys and headers are too long for a URL")
-    if response.status == 413 and request.path in ("/pub", "/mpub") and not is_from_node(response):
+        return Failure(Kind.REFUSED, "URL_TOO_LONG", "the names are too long for a URL")
+    if response.status == 413 and request.path == "/publish" and not is_from_node(response):
         return Failure(Kind.REFUSED, "BODY_TOO_BIG", "a proxy has refused the size of the request")
     retry_after = response.headers.get("retry-after", "")
     retry_after_s = float(retry_after) if retry_after.isdecimal() else 0
@@ -72,9 +76,11 @@ def of_response(request: Request, response: Response) -> Failure:
         detail = f"status {response.status} is not a node's answer: {bytes(response.body[:200])!r}"
         return Failure(Kind.UNKNOWN, "UNEXPECTED_ANSWER", detail, retry_after_s)
     code = str(error["message"])
+    if code == "NOT_FOUND" and request.path == "/publish":
+        return Failure(Kind.NOT_STORED, code, "the node is too old for this library: upgrade the cluster")
     if response.status in (401, 403):
         kind = Kind.DENIED
-    elif 400 <= response.status < 500:
+    elif 400 <= response.status < 500 or code == "CALL_FORGOTTEN":
         kind = Kind.REFUSED
     elif code in NOT_STORED_CODES:
         kind = Kind.NOT_STORED

@@ -9,13 +9,14 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 
 from . import _tracing
-from ._backoff import Backoff
 from ._channel import Channel
 from ._job import Job, Settlement
-from ._message import Bury, Message, Retry
+from ._message import Bury, Later, Message, Retry
 from ._reasons import plain_reason, typed_reason
 
 log = logging.getLogger("nsquorum")
+
+CANCELLED_BY_CLOSE = "the handler was cancelled when its worker was closed"
 
 
 class NotStarted(RuntimeError):
@@ -25,7 +26,6 @@ class NotStarted(RuntimeError):
 @dataclass(frozen=True)
 class Options:
     concurrency: int
-    is_patient: bool
     has_typed_reasons: bool
     handler_timeout_s: float | None
 
@@ -40,7 +40,6 @@ class Handling:
     def __init__(
         self, channel: Channel, handler: Callable[[Message], object], options: Options, can_cancel: bool
     ) -> None:
-        self.backoff = Backoff(channel.full_name)
         # An error that must end the worker.
         self.fatal: BaseException | None = None
         self._channel = channel
@@ -59,6 +58,8 @@ class Handling:
             return Settlement(job, "return")
         except Retry as retry:
             return Settlement(job, "retry", str(retry), retry.delay)
+        except Later as later:
+            return Settlement(job, "later", str(later), later.delay)
         except Bury as bury:
             return Settlement(job, "bury", plain_reason(bury))
         except BaseException as error:
@@ -66,16 +67,14 @@ class Handling:
             # Such as SystemExit.
             if not isinstance(error, Exception | asyncio.CancelledError):
                 self.fatal = error
-            if self._options.is_patient:
-                self.backoff.note_failure(job)
             reason = typed_reason(error) if self._options.has_typed_reasons else plain_reason(error)
             return Settlement(job, "retry", reason)
-        self.backoff.note_success()
         return Settlement(job, "finish")
 
     async def _call_handler(self, job: Job) -> None:
+        job.began_at = time.monotonic()
         if self._options.handler_timeout_s is not None:
-            job.overdue_at = time.monotonic() + self._options.handler_timeout_s
+            job.overdue_at = job.began_at + self._options.handler_timeout_s
         try:
             result = self._handler(job.message)
             if inspect.isawaitable(result):
@@ -85,12 +84,14 @@ class Handling:
             if not job.is_cancelled:
                 raise
             # The traceback shows where the handler was waiting.
-            raise self._timeout_error().with_traceback(cancellation.__traceback__) from None
+            raise self._timeout_error(job).with_traceback(cancellation.__traceback__) from None
         # The handler has swallowed the cancellation, and may have left its work undone.
         if job.is_cancelled:
-            raise self._timeout_error()
+            raise self._timeout_error(job)
 
-    def _timeout_error(self) -> TimeoutError:
+    def _timeout_error(self, job: Job) -> TimeoutError:
+        if job.is_given_back:
+            return TimeoutError(CANCELLED_BY_CLOSE)
         return TimeoutError(
             f"the handler was cancelled after its handler_timeout of {self._options.handler_timeout_s} s"
         )
@@ -111,8 +112,11 @@ class Handling:
 
 
 def check_result(result: object) -> None:
-    """Keeps two slips from finishing a message that was not handled."""
-    if isinstance(result, Retry | Bury):
+    """Keeps slips from finishing a message that was not handled."""
+    if isinstance(result, Retry | Later | Bury):
         raise result
+    # As in pynsq.
+    if result is False:
+        raise RuntimeError("the handler returned False")
     if inspect.isawaitable(result) or isinstance(result, Future | Generator | AsyncGenerator):
         raise TypeError(f"the handler returned a {type(result).__name__} instead of doing its work")

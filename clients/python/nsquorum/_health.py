@@ -14,7 +14,7 @@ State = Literal["starting", "working", "unreachable", "denied", "stuck", "stoppe
 
 @dataclass(frozen=True)
 class Health:
-    """What a probe needs to know about a worker. It is `stuck` while every place has lost its lease."""
+    """What a probe needs to know about a worker. It is `stuck` while the handler of every place seems to hang."""
 
     state: State
     last_error: BaseException | None = None

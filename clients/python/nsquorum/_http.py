@@ -6,16 +6,22 @@ never repeats a request and follows no redirect, so the rules know of every atte
 
 import time
 from collections.abc import Generator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 from urllib.parse import quote
 
 import httptools
 
+from ._durations import milliseconds
 from ._settings import Node
 
 # Far above an answer of /receive, also with a raised --max-msg-size.
 RESPONSE_BYTES_MAX = 256 << 20
+CALL_ID_BYTES = 16
+
+
+def encode_query(query: Mapping[str, str]) -> str:
+    return "&".join(f"{quote(name)}={quote(value)}" for name, value in query.items())
 
 
 @dataclass
@@ -26,9 +32,15 @@ class Request:
     wait_s: float = 0
     """How long a healthy node may hold the request."""
 
+    def as_repeat(self, age_s: float) -> "Request":
+        """After its id, a publish says how long ago the first attempt began that may have stored it."""
+        if self.path != "/publish":
+            return self
+        age = max(1, milliseconds(age_s)).to_bytes(4, "big")
+        return replace(self, body=self.body[:CALL_ID_BYTES] + age + self.body[CALL_ID_BYTES + len(age) :])
+
     def encode(self, node: Node, headers: Mapping[str, str]) -> bytes:
-        query = "&".join(f"{quote(name)}={quote(value)}" for name, value in self.query.items())
-        head = f"POST {self.path}?{query} HTTP/1.1\r\nHost: {node.authority}\r\n"
+        head = f"POST {self.path}?{encode_query(self.query)} HTTP/1.1\r\nHost: {node.authority}\r\n"
         if node.token.text:
             head += f"Authorization: Bearer {node.token.text}\r\n"
         for name, value in headers.items():

@@ -2,10 +2,14 @@
 
 import asyncio
 import math
+import time
 from dataclasses import dataclass
 from datetime import datetime
 
 from ._message import Message
+
+# After this time, a handler without a handler_timeout counts as hung, although its lease may last for hours.
+HUNG_AFTER_S = 15 * 60
 
 
 @dataclass(frozen=True)
@@ -28,15 +32,21 @@ class Job:
     message: Message
     task: asyncio.Task[None] | None = None
     is_running: bool = False
+    began_at: float = math.inf
     overdue_at: float = math.inf
     is_overdue: bool = False
     is_cancelled: bool = False
+    is_given_back: bool = False
     is_loss_logged: bool = False
 
     def runs_without_lease(self) -> bool:
         """A lease that no node has answered for may still be held. But none is asked about an overdue handler's."""
         is_end_final = self.is_overdue or self.message._lease.is_end_final
         return self.is_running and is_end_final and self.message.is_lease_lost
+
+    def seems_hung(self) -> bool:
+        is_long = self.overdue_at == math.inf and time.monotonic() >= self.began_at + HUNG_AFTER_S
+        return self.runs_without_lease() or (self.is_running and is_long)
 
 
 @dataclass

@@ -56,6 +56,8 @@ class Message:
     _lease: Lease = field(default_factory=Lease, repr=False, compare=False)
     timestamp: datetime | None = field(default=None, kw_only=True, compare=False)
     """When the message was published, in UTC. Only a message that a test has made can lack it."""
+    is_last_attempt: bool = field(default=False, kw_only=True)
+    """Whether a failure makes the message a dead letter."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "headers", Headers(self.headers or {}))
@@ -66,9 +68,7 @@ class Message:
         return time.monotonic() >= self._lease.ends_at
 
 
-class Retry(Exception):
-    """Raise it in a handler to fail this attempt. `delay` replaces the step of the channel's schedule."""
-
+class Postponement(Exception):
     def __init__(self, delay: Duration | None = None, reason: str = "") -> None:
         super().__init__(delay, reason)
         self.delay = None if delay is None else seconds("delay", delay)
@@ -76,6 +76,14 @@ class Retry(Exception):
 
     def __str__(self) -> str:
         return str(self.reason)
+
+
+class Retry(Postponement):
+    """Raise it in a handler to fail this attempt. `delay` replaces the step of the channel's schedule."""
+
+
+class Later(Postponement):
+    """Raise it in a handler to put the message back for at least `delay`. That spends no attempt."""
 
 
 class Bury(Exception):

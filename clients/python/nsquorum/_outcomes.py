@@ -10,7 +10,7 @@ class Published:
     id: str | None
     """None if the node did not name it, as a forwarding node does not."""
     is_duplicate: bool
-    """Whether the topic recognised the dedup key. An earlier attempt of the same call can be the original."""
+    """Whether the topic recognised the dedup key, or an earlier attempt of the same call."""
 
 
 @dataclass(frozen=True)
@@ -18,7 +18,7 @@ class PublishedBatch:
     """All messages are stored, now or earlier."""
 
     duplicates: int | None
-    """How many the topic recognised by their dedup keys, or None if the node did not say."""
+    """How many were stored before, or None if the node did not say."""
 
 
 class Error(Exception):

@@ -46,8 +46,8 @@ class Pool(Generic[C]):
                 connection = self._idle[node].pop()
             except IndexError:
                 return None
-            # An address that has been silent for one connection would be so for the others, one after the other.
-            trusted_since = max(time.monotonic() - IDLE_MAX_S, node.addresses.silent_at(connection.address))
+            # An address that has failed one connection would fail the others, one after the other.
+            trusted_since = max(time.monotonic() - IDLE_MAX_S, node.addresses.failed_at(connection.address))
             if connection.idle_since > trusted_since and connection.is_open():
                 return connection
             connection.close()

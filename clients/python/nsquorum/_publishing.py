@@ -1,12 +1,14 @@
 """The rules of a publish."""
 
+import json
 import logging
+import os
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 
 from . import _tracing
 from ._durations import Duration, milliseconds, seconds
-from ._http import Request, Response, Steps
+from ._http import CALL_ID_BYTES, Request, Response, Steps, encode_query
 from ._outcomes import Published, PublishedBatch, Refused, Unavailable
 from ._retries import Call
 
@@ -16,30 +18,31 @@ log = logging.getLogger("nsquorum")
 HEADERS_MAX = 16
 HEADER_BYTES_MAX = 2048
 BATCH_HEADER_BYTES_MAX = 4 << 20
-WARNED_TOPICS_MAX = 10_000
+
+
+@dataclass(frozen=True)
+class Outgoing:
+    """A message for `publish_batch` that has its own keys, delay or headers."""
+
+    body: bytes | str = field(repr=False)
+    _: KW_ONLY
+    dedup_key: str | None = None
+    order_key: str | None = None
+    delay: Duration | None = None
+    headers: Mapping[str, str] | None = field(default=None, repr=False)
 
 
 @dataclass
 class Receipt:
     id: str | None
     duplicates: int | None
-    header_count: int
+    is_once: bool
+    """Whether the node has checked the call's id."""
 
 
 def read_receipt(response: Response) -> Receipt:
-    if response.body != b"OK":
-        raise ValueError("the body is not OK")
-    headers = response.headers
-    duplicates = None
-    if "x-nsq-duplicate" in headers:
-        duplicates = int(headers["x-nsq-duplicate"] == "true")
-    if "x-nsq-duplicates" in headers:
-        duplicates = int(headers["x-nsq-duplicates"])
-    return Receipt(
-        id=headers.get("x-nsq-id"),
-        duplicates=duplicates,
-        header_count=int(headers.get("x-nsq-headers", 0)),
-    )
+    answer = json.loads(response.body)
+    return Receipt(is_once=answer["once"], id=answer.get("id"), duplicates=answer.get("duplicates"))
 
 
 def bytes_of(body: bytes | str) -> bytes:
@@ -48,10 +51,6 @@ def bytes_of(body: bytes | str) -> bytes:
     if not isinstance(body, bytes | bytearray | memoryview):
         raise TypeError(f"a body is bytes or str, not {type(body).__name__}")
     return bytes(body)
-
-
-def query_of(topic: str, **keys: str | None) -> dict[str, str]:
-    return checked_texts({"topic": topic} | {name: key for name, key in keys.items() if key is not None})
 
 
 def checked_texts(texts: Mapping[str, str]) -> dict[str, str]:
@@ -75,65 +74,68 @@ def with_context(headers: dict[str, str], context: dict[str, str], message_count
     return both
 
 
+def in_batch(given: bytes | str | Outgoing, order_key: str | None, headers: Mapping[str, str] | None) -> Outgoing:
+    """A message's own order key and headers take precedence over those of its batch."""
+    if not isinstance(given, Outgoing):
+        return Outgoing(given, order_key=order_key, headers=headers)
+    if given.order_key is not None:
+        order_key = given.order_key
+    return replace(given, order_key=order_key, headers={**(headers or {}), **(given.headers or {})})
+
+
+def u32(number: int) -> bytes:
+    return number.to_bytes(4, "big")
+
+
+def encode_call(messages: list[Outgoing], context: dict[str, str]) -> bytes:
+    # The id comes from the system, because a generator's state would repeat after a fork.
+    parts = [os.urandom(CALL_ID_BYTES), u32(0), u32(len(messages))]
+    for message in messages:
+        keys = {"dedup_key": message.dedup_key, "order_key": message.order_key}
+        query = checked_texts({name: key for name, key in keys.items() if key is not None})
+        headers = with_context(checked_texts(message.headers or {}), context, len(messages))
+        text = encode_query(query | {f"header.{name}": value for name, value in headers.items()}).encode()
+        delay_ms = 0 if message.delay is None else milliseconds(seconds("delay", message.delay))
+        body = bytes_of(message.body)
+        parts += [u32(delay_ms), u32(len(text)), text, u32(len(body)), body]
+    return b"".join(parts)
+
+
 class Publisher:
     def __init__(self) -> None:
-        self._warned_topics: set[str] = set()
+        self._has_warned = False
 
-    def publish(
-        self,
-        call: Call,
-        topic: str,
-        body: bytes | str,
-        dedup_key: str | None,
-        order_key: str | None,
-        delay: Duration | None,
-        headers: Mapping[str, str] | None,
-    ) -> Steps[Published]:
-        query = query_of(topic, dedup_key=dedup_key, order_key=order_key)
-        if delay is not None:
-            query["defer"] = str(milliseconds(seconds("delay", delay)))
-        request = Request("/pub", query, bytes_of(body))
-        receipt = yield from self._store(call, request, checked_texts(headers or {}), None)
+    def publish(self, call: Call, topic: str, message: Outgoing) -> Steps[Published]:
+        receipt = yield from self._store(call, topic, [message], None)
         return Published(id=receipt.id, is_duplicate=receipt.duplicates == 1)
 
     def publish_batch(
         self,
         call: Call,
         topic: str,
-        bodies: Iterable[bytes | str],
+        bodies: Iterable[bytes | str | Outgoing],
         order_key: str | None,
         headers: Mapping[str, str] | None,
     ) -> Steps[PublishedBatch]:
         if isinstance(bodies, str | bytes | Mapping):
             raise TypeError(f"bodies is a list of messages, not {type(bodies).__name__}")
-        parts = [len(body).to_bytes(4, "big") + body for body in map(bytes_of, bodies)]
-        if not parts:
+        messages = [in_batch(body, order_key, headers) for body in bodies]
+        if not messages:
             return PublishedBatch(duplicates=0)
-        query = query_of(topic, binary="true", order_key=order_key)
-        request = Request("/mpub", query, len(parts).to_bytes(4, "big") + b"".join(parts))
-        receipt = yield from self._store(call, request, checked_texts(headers or {}), len(parts))
+        receipt = yield from self._store(call, topic, messages, len(messages))
         return PublishedBatch(duplicates=receipt.duplicates)
 
-    def _store(self, call: Call, request: Request, headers: dict[str, str], batch_count: int | None) -> Steps[Receipt]:
-        topic = request.query["topic"]
+    def _store(self, call: Call, topic: str, messages: list[Outgoing], batch_count: int | None) -> Steps[Receipt]:
+        query = checked_texts({"topic": topic})
         with _tracing.sending(topic, call, batch_count) as context:
-            traced = with_context(headers, context, batch_count or 1)
-            query = dict(request.query) | {f"header.{name}": value for name, value in traced.items()}
             try:
-                receipt = yield from call.ask(replace(request, query=query), read_receipt)
+                receipt = yield from call.ask(Request("/publish", query, encode_call(messages, context)), read_receipt)
             except Refused as refusal:
                 if not call.may_be_stored:
                     raise
                 detail = f"{refusal.detail}, but an earlier attempt may have stored the message"
                 raise Unavailable(refusal.code, detail, may_be_stored=True) from None
-            if receipt.header_count < len(headers):
-                detail = "the message is stored, but its headers may be lost: check the server and proxies"
-                raise Unavailable("HEADERS_NOT_CONFIRMED", detail, may_be_stored=True)
-        if call.may_be_stored and receipt.duplicates is None:
-            self._warn_once(topic)
+        if not receipt.is_once and not self._has_warned:
+            self._has_warned = True
+            log.warning("until the cluster's upgrade is finished, a retried publish may be stored twice")
         return receipt
-
-    def _warn_once(self, topic: str) -> None:
-        if topic not in self._warned_topics and len(self._warned_topics) < WARNED_TOPICS_MAX:
-            self._warned_topics.add(topic)
-            log.warning("a retried publish to %s may be stored twice, unless the topic has a dedup_key", topic)

@@ -76,9 +76,11 @@ class Cluster:
             is_led_elsewhere = response.headers.get("x-nsq-not-leader") == "true"
             self._leaders.note_answer(topic, node, is_led_elsewhere=is_led_elsewhere, is_retry=is_retry)
 
-    def note_failure(self, node: Node, failure: Failure) -> None:
+    def note_failure(self, send: Send, failure: Failure) -> None:
+        if send.address and failure.blames_address():
+            send.node.addresses.note_failure(send.address)
         if self._leaders and failure.kind is not Kind.REFUSED:
-            self._leaders.note_failure(node)
+            self._leaders.note_failure(send.node)
 
     def note_response(self, node: Node) -> None:
         self._waited_in_vain_s[node] = 0
@@ -90,7 +92,7 @@ class Cluster:
         if self._waited_in_vain_s[node] < SILENCE_MAX_S:
             return
         if send.address:
-            node.addresses.note_silence(send.address)
+            node.addresses.note_failure(send.address)
         if self._leaders:
             self._leaders.note_failure(node)
         if self.preferred is node:
@@ -111,11 +113,16 @@ class Call:
     tries_max: float = math.inf
     polls: Polls | None = None
     contact: Contact | None = None
-    may_be_stored: bool = False
+    unknown_since: float | None = None
+    """When the first attempt began whose outcome is unknown."""
     tried_node: Node | None = None
     tried_at: float = 0
     _away_until: dict[Node, float] = field(default_factory=dict)
     """The times that nodes have named with Retry-After."""
+
+    @property
+    def may_be_stored(self) -> bool:
+        return self.unknown_since is not None
 
     def ask(self, request: Request, read: Callable[[Response], T]) -> Steps[T]:
         """`read` gets a node's 200, and raises if that has the wrong form."""
@@ -123,6 +130,7 @@ class Call:
         denying: set[Node] = set()
         pause_s = PAUSE_FIRST_S
         failure_count = 0
+        last_answer: Failure | None = None
         if time.monotonic() >= self.deadline:
             raise Unavailable("NO_ANSWER", "the time ran out before the request was sent", self.may_be_stored)
         while True:
@@ -140,6 +148,8 @@ class Call:
                 denying.clear()
             if result.kind is Kind.REFUSED or self._gives_up_on(denying):
                 raise Refused(result.code, result.detail)
+            if result.is_answer_of_node():
+                last_answer = result
             failure_count += 1
             if failure_count % FAILURES_PER_WARNING == 0:
                 log.warning("%s has failed %d times: %s: %s", request.path, failure_count, result.code, result.detail)
@@ -152,7 +162,8 @@ class Call:
             due = self._ready_at(node, earliest) + random.uniform(pause_s / 2, pause_s)
             may_retry = failure_count < self.tries_max and (yield from self._wait_until(due))
             if not may_retry:
-                raise Unavailable(result.code, result.detail, self.may_be_stored)
+                cause = last_answer or result
+                raise Unavailable(cause.code, cause.detail, self.may_be_stored)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
     def _gives_up_on(self, denying: set[Node]) -> bool:
@@ -175,12 +186,10 @@ class Call:
         self.tried_node = node
         self.tried_at = time.monotonic()
         names = self.polls.names_for(request.path) if self.polls else PollNames()
-        headers = names.headers()
-        if self.may_be_stored and "defer" in request.query:
-            # Otherwise the node fails the repeat while a consumer holds the earlier attempt's message.
-            headers["X-NSQ-Repeat"] = "true"
+        if self.unknown_since is not None:
+            request = request.as_repeat(self.tried_at - self.unknown_since)
         silence_s = request.wait_s + SILENCE_MAX_S + len(request.body) / UPLOAD_BYTES_PER_S
-        send = Send(node, request.encode(node, headers), self.deadline, silence_s)
+        send = Send(node, request.encode(node, names.headers()), self.deadline, silence_s)
         try:
             response = yield send
         except GeneratorExit:
@@ -193,7 +202,7 @@ class Call:
         result = result_of(request, response, read)
         if isinstance(result, Failure):
             result.detail += f" (at {node.authority}{request.path})"
-            self.cluster.note_failure(node, result)
+            self.cluster.note_failure(send, result)
             self._note_failure(node, result, names)
         else:
             assert isinstance(response, Response)
@@ -209,7 +218,8 @@ class Call:
 
     def _note_failure(self, node: Node, failure: Failure, names: PollNames) -> None:
         if failure.kind is Kind.UNKNOWN:
-            self.may_be_stored = True
+            if self.unknown_since is None:
+                self.unknown_since = self.tried_at
             if self.polls:
                 self.polls.note_unanswered(names)
         if self.contact and failure.kind is Kind.DENIED:

@@ -5,6 +5,7 @@ import contextvars
 import functools
 import inspect
 import logging
+import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -22,6 +23,8 @@ from ._signals import stopping_on_signals
 log = logging.getLogger("nsquorum")
 
 CLOSE_TIMEOUT_S = 30
+# How long `close` waits for the messages of cancelled handlers to go back.
+GIVE_BACK_S = 1
 
 
 class BaseWorker:
@@ -79,13 +82,22 @@ class AsyncWorker(BaseWorker):
         self._task = loop.create_task(self._work_in_background())
 
     async def close(self, timeout: Duration = CLOSE_TIMEOUT_S) -> None:
-        """Stops, and waits for the running handlers and their results. After `timeout` they go on unawaited."""
+        """Stops, and waits for the running handlers and their results.
+
+        After `timeout` it cancels the handlers, and waits one more second while their messages go back.
+        """
         timeout_s = seconds("timeout", timeout)
         self.stop()
-        if self._task:
-            _, running = await asyncio.wait([self._task], timeout=timeout_s)
-            if running:
-                self._log_unfinished(timeout_s)
+        if not self._task:
+            return
+        await asyncio.wait([self._task], timeout=timeout_s)
+        if self._task.done():
+            return
+        if count := self._dispatcher.cancel_handlers():
+            log.warning("close has cancelled %d handlers of %s, whose messages go back", count, self._dispatcher.name)
+            await asyncio.wait([self._task], timeout=GIVE_BACK_S)
+        else:
+            self._log_unfinished(timeout_s)
 
     async def _work_in_background(self) -> None:
         await self._dispatcher.work()
@@ -117,6 +129,10 @@ class Worker(BaseWorker):
 
     def start(self) -> None:
         """Works in daemon threads, and leaves signals alone. Logs the error that `run` raises."""
+        # The threads would be greenlets, so the whole application would find itself in the worker's event loop.
+        gevent = sys.modules.get("gevent.monkey")
+        if gevent and gevent.is_module_patched("threading"):
+            raise RuntimeError("gevent has patched this process: run the worker in a process without gevent")
         self._begin()
         context = contextvars.copy_context()
         threading.Thread(target=context.run, args=[self._work_in_background], name="nsquorum", daemon=True).start()
@@ -135,6 +151,8 @@ class Worker(BaseWorker):
     def _work(self) -> None:
         try:
             asyncio.run(self._dispatcher.work())
+        except Exception as error:
+            self._dispatcher.fatal = error
         finally:
             self._threads.shutdown()
             self._is_idle.set()

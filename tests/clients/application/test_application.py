@@ -10,6 +10,7 @@ import subprocess
 import sys
 import traceback
 from concurrent.futures import Future
+from types import SimpleNamespace
 
 import nsquorum
 import pytest
@@ -29,6 +30,7 @@ def test_each_test_has_a_new_node_with_the_topics(nsquorum_server, repetition):
         (lambda: asyncio.sleep(0), "returned a coroutine"),
         (Future, "returned a Future"),
         (lambda: nsquorum.Bury("not raised"), "not raised"),
+        (lambda: False, "returned False"),
         (lambda: next(iter([])), "StopIteration"),
     ],
 )
@@ -98,6 +100,48 @@ def test_a_forked_process_gets_its_own_answers(nsquorum_server):
             os._exit(1)
     assert not any(queue.publish("invoices", f"RE-{number}").is_duplicate for number in range(100))
     assert os.waitpid(child, 0) == (child, 0)
+
+
+def test_a_forked_process_makes_its_own_call_ids(nsquorum_server):
+    queue = nsquorum_server.client
+    queue.publish("payments", "x")
+    child = multiprocessing.get_context("fork").Process(target=queue.publish, args=["payments", "x"])
+    child.start()
+    child.join()
+    assert queue.publish("payments", "x").id == f"{3:016x}"
+
+
+def test_a_messages_own_order_key_and_headers_precede_those_of_its_batch(nsquorum_server):
+    def handle(message):
+        seen.append((message.order_key, message.headers))
+        if len(seen) == 2:
+            worker.stop()
+
+    seen = []
+    nsquorum_server.command("topic", "set", "payments", "order_key=given")
+    nsquorum_server.command("channel", "set", "payments", "billing", "http_receive=on")
+    own = nsquorum.Outgoing("own", order_key="own", headers={"a": "own"})
+    nsquorum_server.client.publish_batch("payments", ["plain", own], order_key="all", headers={"a": "all", "b": "all"})
+    worker = nsquorum_server.client.worker("payments", "billing", handle)
+    worker.run()
+    assert seen == [("all", {"a": "all", "b": "all"}), ("own", {"a": "own", "b": "all"})]
+
+
+def test_start_refuses_a_process_that_gevent_has_patched(nsquorum_server, monkeypatch):
+    monkeypatch.setitem(sys.modules, "gevent.monkey", SimpleNamespace(is_module_patched=lambda _: True))
+    with pytest.raises(RuntimeError, match="without gevent"):
+        nsquorum_server.client.worker("invoices", "billing", print).start()
+
+
+@pytest.mark.filterwarnings("ignore:coroutine")
+def test_a_worker_whose_event_loop_cannot_start_is_stopped(nsquorum_server):
+    async def main():
+        with pytest.raises(RuntimeError, match="running event loop"):
+            worker.run()
+
+    worker = nsquorum_server.client.worker("invoices", "billing", print)
+    asyncio.run(main())
+    assert worker.health().state == "stopped"
 
 
 def test_sigterm_ends_a_process_that_a_handler_has_forked(nsquorum_server):

@@ -18,6 +18,6 @@ class Billing {
     }
 
     public static void main(String[] arguments) throws Refused {
-        Client.fromEnvironment().worker("invoices", "java", Billing::book).concurrency(8).patient(true).run();
+        Client.fromEnvironment().worker("invoices", "java", Billing::book).concurrency(8).run();
     }
 }

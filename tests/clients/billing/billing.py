@@ -30,6 +30,6 @@ async def book_async(message: nsquorum.Message) -> None:
 
 
 if CHANNEL == "asyncio":
-    asyncio.run(nsquorum.AsyncClient().worker("invoices", CHANNEL, book_async, concurrency=8, patient=True).run())
+    asyncio.run(nsquorum.AsyncClient().worker("invoices", CHANNEL, book_async, concurrency=8).run())
 else:
-    nsquorum.Client().worker("invoices", CHANNEL, book, concurrency=8, patient=True).run()
+    nsquorum.Client().worker("invoices", CHANNEL, book, concurrency=8).run()

@@ -27,6 +27,7 @@ type command struct {
 	PreferLeader                         bool   `json:"prefer_leader"`
 	Body                                 string
 	Bodies                               []string
+	Messages                             []command
 	DedupKey                             string `json:"dedup_key"`
 	OrderKey                             string `json:"order_key"`
 	Headers                              map[string]string
@@ -109,6 +110,8 @@ func carryOut(c command) (fields, error) {
 		return fields{"id": orNull(published.ID), "is_duplicate": published.IsDuplicate}, err
 	case "publish_batch":
 		return publishBatch(ctx, c)
+	case "publish_messages":
+		return publishMessages(ctx, c)
 	case "work":
 		w := newWorker(c)
 		return nil, w.Run(w.ctx)
@@ -162,7 +165,18 @@ func publishBatch(ctx context.Context, c command) (fields, error) {
 	for _, body := range c.Bodies {
 		bodies = append(bodies, bytesOf(body))
 	}
-	published, err := find[*nsquorum.Client](c.Client).PublishBatch(ctx, c.Topic, bodies, c.publishOptions())
+	return batchFields(find[*nsquorum.Client](c.Client).PublishBatch(ctx, c.Topic, bodies, c.publishOptions()))
+}
+
+func publishMessages(ctx context.Context, c command) (fields, error) {
+	var messages []nsquorum.Outgoing
+	for _, message := range c.Messages {
+		messages = append(messages, nsquorum.Outgoing{Body: bytesOf(message.Body), Options: *message.publishOptions()})
+	}
+	return batchFields(find[*nsquorum.Client](c.Client).PublishMessages(ctx, c.Topic, messages))
+}
+
+func batchFields(published nsquorum.PublishedBatch, err error) (fields, error) {
 	if published.Duplicates < 0 {
 		return fields{"duplicates": nil}, err
 	}

@@ -58,7 +58,7 @@ func handle(ctx context.Context, workerName string, message *nsquorum.Message) e
 	}
 	say(workerName, fields{
 		"delivery": name, "id": message.ID, "body": latin1Of(message.Body), "timestamp": message.Timestamp.UnixMilli(),
-		"attempts": message.Attempts, "headers": headers,
+		"attempts": message.Attempts, "is_last_attempt": message.IsLastAttempt, "headers": headers,
 		"dedup_key": orNull(message.DedupKey), "order_key": orNull(message.OrderKey),
 	})
 	switch verdict := <-verdicts; verdict.Action {
@@ -66,6 +66,8 @@ func handle(ctx context.Context, workerName string, message *nsquorum.Message) e
 		return errors.New(verdict.Reason)
 	case "retry":
 		return &nsquorum.Retry{Delay: duration(verdict.Delay), Reason: verdict.Reason}
+	case "later":
+		return &nsquorum.Later{Delay: duration(verdict.Delay), Reason: verdict.Reason}
 	case "bury":
 		return &nsquorum.Bury{Reason: verdict.Reason}
 	case "exit":

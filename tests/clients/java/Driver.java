@@ -24,7 +24,9 @@ import java.util.logging.Logger;
 import nsquorum.Bury;
 import nsquorum.Client;
 import nsquorum.Health;
+import nsquorum.Later;
 import nsquorum.Message;
+import nsquorum.Outgoing;
 import nsquorum.PublishOptions;
 import nsquorum.Refused;
 import nsquorum.Retry;
@@ -40,7 +42,7 @@ class Driver {
             String dedup_key, String order_key, Map<String, String> headers, Double delay, Double timeout,
             Integer concurrency, Double lease, Double handler_timeout, Boolean patient, Boolean typed_reasons,
             Boolean prefer_leader, String delivery, String action, String reason, String cause, Double cancel_after,
-            String words) {}
+            String words, List<Command> messages) {}
 
     private final Gson gson = new Gson().newBuilder().serializeNulls().create();
     private final PrintWriter output = new PrintWriter(System.out, true, StandardCharsets.UTF_8);
@@ -95,6 +97,11 @@ class Driver {
             case "publish_batch" -> {
                 List<byte[]> bodies = command.bodies.stream().map(Driver::bytes).toList();
                 var result = clients.get(command.client).publishBatch(command.topic, bodies, options(command));
+                answer.put("duplicates", result.duplicates().isPresent() ? result.duplicates().getAsInt() : null);
+            }
+            case "publish_messages" -> {
+                var batch = command.messages.stream().map(one -> new Outgoing(bytes(one.body), options(one))).toList();
+                var result = clients.get(command.client).publishMessages(command.topic, batch);
                 answer.put("duplicates", result.duplicates().isPresent() ? result.duplicates().getAsInt() : null);
             }
             case "work" -> newWorker(command).run();
@@ -185,6 +192,7 @@ class Driver {
         fields.put("body", new String(message.body(), StandardCharsets.ISO_8859_1));
         fields.put("timestamp", message.timestamp().toEpochMilli());
         fields.put("attempts", message.attempts());
+        fields.put("is_last_attempt", message.isLastAttempt());
         fields.put("headers", message.headers());
         fields.put("dedup_key", message.dedupKey().orElse(null));
         fields.put("order_key", message.orderKey().orElse(null));
@@ -193,6 +201,7 @@ class Driver {
         switch (verdict.action) {
             case "fail" -> throw failure(verdict);
             case "retry" -> throw new Retry(duration(verdict.delay), verdict.reason);
+            case "later" -> throw new Later(duration(verdict.delay), verdict.reason);
             case "bury" -> throw new Bury(verdict.reason);
             case "exit" -> System.exit(3);
             default -> verdicts.remove(delivery);

@@ -27,7 +27,8 @@ final class Call {
     private final Map<Node, Long> notBefore = new HashMap<>();
     private Node lastTried;
     private long lastTriedAt;
-    private boolean mayBeStored;
+    // When the first attempt began whose outcome is unknown.
+    private long unknownSince = Time.NEVER;
 
     Call(Cluster cluster, Budget budget, Caller caller, long deadline, BooleanSupplier isCancelled) {
         this.cluster = cluster;
@@ -43,7 +44,7 @@ final class Call {
     }
 
     boolean mayBeStored() {
-        return mayBeStored;
+        return unknownSince != Time.NEVER;
     }
 
     Node lastTried() {
@@ -65,10 +66,13 @@ final class Call {
 
     private <T> T ask(Request request, Function<Response, T> read, long attemptsMax) throws Refused, Unavailable {
         if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
-            throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored);
+            throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored());
         }
         Node node = cluster.firstFor(request);
         long pauseMs = PAUSE_FIRST_MS;
+        // A node's last answer, or else the last failure.
+        Failure cause = null;
+        String causeDetail = null;
         for (long attempts = 1; ; attempts++) {
             String token = cluster.token().value();
             try {
@@ -86,7 +90,11 @@ final class Call {
                     case NOT_STORED, UNKNOWN -> cluster.preferred().compareAndSet(node, cluster.after(node));
                 }
                 if (failure.kind == Failure.Kind.UNKNOWN) {
-                    mayBeStored = true;
+                    unknownSince = Math.min(unknownSince, lastTriedAt);
+                }
+                if (cause == null || failure.isAnswerOfNode() || !cause.isAnswerOfNode()) {
+                    cause = failure;
+                    causeDetail = detail;
                 }
                 if (attempts % FAILURES_PER_WARNING == 0) {
                     Log.warning("%s has failed %d times: %s: %s", request.path(), attempts, failure.code, detail);
@@ -97,7 +105,7 @@ final class Call {
                 node = nextNode(node, soonest);
                 long due = readyAt(node, soonest) + ThreadLocalRandom.current().nextLong(pauseMs / 2, pauseMs);
                 if (attempts == attemptsMax || !awaitRetry(due)) {
-                    throw new Unavailable(failure.code, detail, mayBeStored);
+                    throw new Unavailable(cause.code, causeDetail, mayBeStored());
                 }
                 pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
             }
@@ -105,22 +113,24 @@ final class Call {
     }
 
     private Request prepare(Request request) {
-        // Without the header, the node fails a repeat while a consumer holds the earlier attempt's message.
-        boolean isRepeat = mayBeStored && request.query().containsKey("defer");
-        return caller.prepare(isRepeat ? request.withHeader("X-NSQ-Repeat", "true") : request);
+        return caller.prepare(mayBeStored() ? request.asRepeat(Time.now() - unknownSince) : request);
     }
 
     private <T> T attempt(Node node, Request request, String token, Function<Response, T> read, boolean isRetry)
             throws Failure {
         lastTried = node;
         lastTriedAt = Time.now();
+        Response response = null;
         try {
-            Response response = cluster.transport().send(node, request, token, deadline);
+            response = cluster.transport().send(node, request, token, deadline);
             T result = interpret(request, response, read);
             cluster.noteAnswer(request, node, response, isRetry);
             caller.answered(request);
             return result;
         } catch (Failure failure) {
+            if (response != null && failure.blamesAddress()) {
+                cluster.transport().leave(node, response.address());
+            }
             cluster.noteFailure(node, failure);
             caller.failed(request, node, failure);
             throw failure;

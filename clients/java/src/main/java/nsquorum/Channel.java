@@ -18,8 +18,7 @@ final class Channel {
     private static final long POLL_MS = 2000;
     private static final long SETTLE_TIMEOUT_MS = 60_000;
     private static final long LAST_REPORT_TIMEOUT_MS = 1000;
-    // Without a schedule, a failing message is retried at once and for ever.
-    private static final String ADVISED_RETRY = "max_attempts=8 retry=10s,1m,1h";
+    private static final String ADVISED_LIMIT = "max_attempts=30";
 
     private final Cluster cluster;
     private final WorkerSettings settings;
@@ -87,9 +86,9 @@ final class Channel {
         String command = "nsquorum channel set " + topic + " " + settings.channel() + " http_receive=on";
         return switch (code) {
             case "HTTP_RECEIVE_OFF" ->
-                ". Run: " + command + " (and add " + ADVISED_RETRY + " unless the channel has a retry schedule)";
+                ". Run: " + command + " (and add " + ADVISED_LIMIT + " unless the channel has that setting)";
             case "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND" ->
-                ". The name may be misspelt. If it is right, run: " + command + " " + ADVISED_RETRY;
+                ". The name may be misspelt. If it is right, run: " + command + " " + ADVISED_LIMIT;
             case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN" ->
                 ". Use a token from: nsquorum token new NAME --consume " + topic + "/" + settings.channel();
             default -> "";
@@ -133,11 +132,15 @@ final class Channel {
             warnOfLost(settlements, post(items(settlements), SETTLE_TIMEOUT_MS));
         } catch (QueueException error) {
             Settlement first = settlements.get(0);
+            boolean isBuryOrLater =
+                    first.action() == Settlement.Action.BURY || first.action() == Settlement.Action.LATER;
             if (error instanceof Refused && settlements.size() > 1) {
                 // One invalid item refuses the whole request.
                 settlements.forEach(settlement -> settle(List.of(settlement)));
-            } else if (error instanceof Refused && first.action() == Settlement.Action.BURY) {
-                Log.error(error, "cannot bury message %s of %s, so it is retried", first.messageId(), topic);
+            } else if (error instanceof Refused && isBuryOrLater) {
+                // A channel without max_attempts refuses the one, and a node of 0.6.0 the other.
+                String verb = first.action() == Settlement.Action.BURY ? "bury" : "put back";
+                Log.error(error, "cannot %s message %s of %s, so it is retried", verb, first.messageId(), topic);
                 settle(List.of(new Settlement(first.job(), Settlement.Action.RETRY, first.cause())));
             } else {
                 Log.error(error, "cannot settle %d messages of %s, which may repeat", settlements.size(), topic);

@@ -3,7 +3,6 @@ package nsquorum;
 import io.opentelemetry.api.OpenTelemetry;
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -54,7 +53,7 @@ public final class Client implements AutoCloseable {
 
     /** Returns once the message is stored. An interrupt ends the call with {@link Unavailable}, and stays set. */
     public Published publish(String topic, byte[] body, PublishOptions options) throws Refused, Unavailable {
-        return publisher.publish(call(options), topic, body, options);
+        return publisher.publish(call(options.timeout), topic, new Outgoing(body, options));
     }
 
     /** Returns once the text is stored, in UTF-8. */
@@ -64,7 +63,7 @@ public final class Client implements AutoCloseable {
 
     /** Returns once the text is stored, in UTF-8. */
     public Published publish(String topic, String body, PublishOptions options) throws Refused, Unavailable {
-        return publish(topic, Request.wellFormed(body).getBytes(StandardCharsets.UTF_8), options);
+        return publisher.publish(call(options.timeout), topic, new Outgoing(body, options));
     }
 
     /** Stores all messages in their order, or none. */
@@ -75,7 +74,22 @@ public final class Client implements AutoCloseable {
     /** Stores all messages in their order, or none. Each gets the order key and the headers. */
     public PublishedBatch publishBatch(String topic, List<byte[]> bodies, PublishOptions options)
             throws Refused, Unavailable {
-        return publisher.publishBatch(call(options), topic, bodies, options);
+        if (options.delayMs > 0 || options.keys.containsKey("dedup_key")) {
+            throw new IllegalArgumentException("publishBatch takes no dedup key or delay: use publishMessages");
+        }
+        List<Outgoing> messages = bodies.stream().map(body -> new Outgoing(body, options)).toList();
+        return publishMessages(topic, messages, options.timeout);
+    }
+
+    /** Stores all messages in their order, or none. Each has its own keys, delay and headers. */
+    public PublishedBatch publishMessages(String topic, List<Outgoing> messages) throws Refused, Unavailable {
+        return publishMessages(topic, messages, null);
+    }
+
+    /** Stores all messages in their order, or none. The timeout replaces the client's, unless it is null. */
+    public PublishedBatch publishMessages(String topic, List<Outgoing> messages, Duration timeout)
+            throws Refused, Unavailable {
+        return publisher.publishBatch(call(timeout), topic, messages);
     }
 
     /** Makes a worker, which {@link Worker#run} or {@link Worker#start} starts. */
@@ -89,8 +103,8 @@ public final class Client implements AutoCloseable {
         cluster.transport().closeIdle();
     }
 
-    private Call call(PublishOptions options) {
-        long limitMs = options.timeout == null ? timeoutMs : Time.milliseconds("timeout", options.timeout);
+    private Call call(Duration timeout) {
+        long limitMs = timeout == null ? timeoutMs : Time.milliseconds("timeout", timeout);
         return Call.within(limitMs, cluster, budget, Caller.PLAIN);
     }
 

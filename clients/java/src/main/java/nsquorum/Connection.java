@@ -142,7 +142,8 @@ final class Connection {
         // After an error, the server may not have read the whole request.
         boolean keepsConnection =
                 response.getCode() == 200 && DefaultConnectionReuseStrategy.INSTANCE.keepAlive(request, response, null);
-        return new Response(response.getCode(), headers, new String(body, StandardCharsets.UTF_8), keepsConnection);
+        String text = new String(body, StandardCharsets.UTF_8);
+        return new Response(response.getCode(), headers, text, keepsConnection, address);
     }
 
     /** Whether silence or the deadline has caused this error. */

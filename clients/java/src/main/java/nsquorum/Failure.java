@@ -19,10 +19,13 @@ final class Failure extends Exception {
     }
 
     private static final long serialVersionUID = 1;
-    // After any other 5xx, the message may be stored.
+    // Another address would answer the same, but only for a while. Nothing is stored.
+    private static final Set<String> CLUSTER_WIDE_CODES =
+            Set.of("DUPLICATE_IN_FLIGHT", "TOO_MANY_DEFERRED", "TOO_MANY_TOPICS", "TOPIC_FULL");
+    // After a 5xx that has neither such a code nor a cluster-wide one, the message may be stored.
     private static final Set<String> NOT_STORED_CODES = Set.of(
-            "AUTH_FAILED", "DISK_FULL", "DUPLICATE_IN_FLIGHT", "NO_MEMORY_FOR_TOPIC", "RECOVERING", "RESTORING",
-            "TOO_MANY_DEFERRED", "TOO_MANY_NEW_TOPICS", "TOO_MANY_TOPICS", "TOPIC_FULL", "TOPIC_STOPPED");
+            "AUTH_FAILED", "DISK_FULL", "NO_MEMORY_FOR_TOPIC", "RECOVERING", "RESTORING", "TOO_MANY_NEW_TOPICS",
+            "TOPIC_STOPPED");
     private static final Pattern CERTIFICATE_ALERT = Pattern.compile("fatal alert: \\w*(certificate|unknown_ca)");
 
     final Kind kind;
@@ -48,7 +51,7 @@ final class Failure extends Exception {
     static Failure ofResponse(Request request, Response response) {
         // A node or a proxy gives these before it handles the request, and a node adds none of its headers.
         if (response.status() == 414 || response.status() == 431) {
-            return new Failure(Kind.REFUSED, "URL_TOO_LONG", "the names, keys and headers are too long for a URL", 0);
+            return new Failure(Kind.REFUSED, "URL_TOO_LONG", "the names are too long for a URL", 0);
         }
         if (response.status() == 413 && !response.isFromNode() && request.isPublish()) {
             return new Failure(Kind.REFUSED, "BODY_TOO_BIG", "the body is too large for a proxy before the node", 0);
@@ -59,6 +62,10 @@ final class Failure extends Exception {
         try {
             JsonObject error = response.json();
             String code = error.get("message").getAsString();
+            if (code.equals("NOT_FOUND") && request.isPublish()) {
+                String advice = "the node is too old for this library: upgrade the cluster";
+                return new Failure(Kind.NOT_STORED, code, advice, 0);
+            }
             String detail = error.has("detail") ? error.get("detail").getAsString() : "status " + response.status();
             return new Failure(kindOf(response.status(), code), code, detail, retryAfterMs(response));
         } catch (RuntimeException malformed) {
@@ -71,6 +78,14 @@ final class Failure extends Exception {
         return new Failure(Kind.UNKNOWN, "UNEXPECTED_ANSWER", detail.replaceAll("\\p{C}", " "), retryAfterMs(response));
     }
 
+    boolean isAnswerOfNode() {
+        return !Set.of("NO_ANSWER", "UNEXPECTED_ANSWER", "BAD_CERTIFICATE").contains(code);
+    }
+
+    boolean blamesAddress() {
+        return kind != Kind.REFUSED && !CLUSTER_WIDE_CODES.contains(code);
+    }
+
     String detail(Node node, Request request) {
         return getMessage() + " (at " + node.authority() + request.path() + ")";
     }
@@ -79,10 +94,10 @@ final class Failure extends Exception {
         if (status == 401 || status == 403) {
             return Kind.DENIED;
         }
-        if (status >= 400 && status < 500) {
+        if ((status >= 400 && status < 500) || code.equals("CALL_FORGOTTEN")) {
             return Kind.REFUSED;
         }
-        return NOT_STORED_CODES.contains(code) ? Kind.NOT_STORED : Kind.UNKNOWN;
+        return NOT_STORED_CODES.contains(code) || CLUSTER_WIDE_CODES.contains(code) ? Kind.NOT_STORED : Kind.UNKNOWN;
     }
 
     private static long retryAfterMs(Response response) {

@@ -10,6 +10,8 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) 
             return new Settlement(job, Settlement.Action.FINISH, null);
         } catch (Bury bury) {
             return new Settlement(job, Settlement.Action.BURY, bury);
+        } catch (Later later) {
+            return new Settlement(job, Settlement.Action.LATER, later);
         } catch (Retry retry) {
             return new Settlement(job, Settlement.Action.RETRY, retry);
         } catch (Throwable error) {
@@ -39,6 +41,9 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) 
             job.end();
             // An interrupt that the handler has left must not reach a logger or an exporter of spans.
             Thread.interrupted();
+        }
+        if (job.isGivenBack()) {
+            throw new TimeoutException(Job.CANCELLED_BY_CLOSE);
         }
         // A handler that was interrupted may have skipped its work.
         if (job.isOverdue()) {

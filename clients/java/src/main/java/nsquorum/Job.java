@@ -2,11 +2,16 @@ package nsquorum;
 
 /** A message that has one of a worker's places, from its arrival until it is settled. */
 final class Job {
+    static final String CANCELLED_BY_CLOSE = "the handler was cancelled when its worker was closed";
+    // After this time, a handler without a timeout counts as hung, although its lease may last for hours.
+    private static final long HUNG_AFTER_MS = 15 * 60_000;
+
     private final Delivery delivery;
     private Thread thread;
     private long beganAt;
     private long overdueSince = Time.NEVER;
     private boolean hasEnded;
+    private boolean isGivenBack;
     private boolean isLossReported;
 
     Job(Delivery delivery) {
@@ -50,6 +55,22 @@ final class Job {
         overdueSince = Time.now();
         thread.interrupt();
         return true;
+    }
+
+    /** Interrupts a running handler whose result will not count, and returns whether this call did. */
+    synchronized boolean giveBack() {
+        boolean isCancelled = cancelAfter(0);
+        isGivenBack |= isCancelled;
+        return isCancelled;
+    }
+
+    synchronized boolean isGivenBack() {
+        return isGivenBack;
+    }
+
+    synchronized boolean seemsHung(long timeoutMs) {
+        boolean isLong = thread != null && timeoutMs == Time.NEVER && Time.now() - beganAt >= HUNG_AFTER_MS;
+        return isLong || runsWithoutLease();
     }
 
     synchronized boolean isOverdue() {

@@ -26,6 +26,11 @@ public interface Message {
     /** Counts the deliveries, this one included. */
     int attempts();
 
+    /** Whether a failure makes the message a dead letter. False in a test double that does not override this. */
+    default boolean isLastAttempt() {
+        return false;
+    }
+
     /** The names are in lower case, and lookups ignore case. */
     Map<String, String> headers();
 

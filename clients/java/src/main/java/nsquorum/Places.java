@@ -1,5 +1,6 @@
 package nsquorum;
 
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -11,28 +12,26 @@ import java.util.function.BooleanSupplier;
  * settled, which bounds the worker's threads and queues.
  */
 final class Places {
-    // How often a waiting poller looks whether the worker stops, or a pause has ended.
+    // How often a waiting poller looks whether the worker stops.
     private static final long CHECK_MS = 100;
 
     /** The new jobs of an answer. Those that are {@code unwanted} go back to the channel untried. */
     record Arrivals(List<Job> wanted, List<Job> unwanted) {}
 
     private final int concurrency;
-    private final Throttle throttle;
     private final BooleanSupplier isStopping;
     private final Set<Job> jobs = new LinkedHashSet<>();
     private int reserved;
 
     Places(WorkerSettings settings, BooleanSupplier isStopping) {
         this.concurrency = settings.concurrency();
-        this.throttle = new Throttle(settings);
         this.isStopping = isStopping;
     }
 
     /** Waits for free places, reserves them, and returns their number. Returns 0 once the worker stops. */
     synchronized int awaitAndReserve() throws InterruptedException {
         while (!isStopping.getAsBoolean()) {
-            int count = reserve(Math.min(throttle.allowance(), Channel.ITEMS_MAX));
+            int count = reserve(Channel.ITEMS_MAX);
             if (count > 0) {
                 return count;
             }
@@ -48,10 +47,6 @@ final class Places {
         return count;
     }
 
-    synchronized boolean wantsMany() {
-        return !isStopping.getAsBoolean() && !throttle.isEngaged();
-    }
-
     /** Frees the places of a request, which are reserved or have settled jobs, and gives them to its deliveries. */
     synchronized Arrivals refill(int reservedCount, List<Settlement> settled, List<Delivery> deliveries) {
         reserved -= reservedCount;
@@ -63,11 +58,10 @@ final class Places {
             }
             var job = new Job(delivery);
             jobs.add(job);
-            if (isStopping.getAsBoolean() || throttle.allowance() == 0) {
+            if (isStopping.getAsBoolean()) {
                 job.end();
                 arrivals.unwanted().add(job);
             } else {
-                throttle.noteBegun(job);
                 arrivals.wanted().add(job);
             }
         }
@@ -83,9 +77,20 @@ final class Places {
         return false;
     }
 
-    /** Returns whether the worker now begins to take single messages. */
-    synchronized boolean noteEnded(Settlement settlement) {
-        return throttle.noteEnded(settlement);
+    /** Interrupts the running handlers. Their messages must wait for the delay, because the handlers may go on. */
+    synchronized List<Settlement> cancelHandlers(Duration delay) {
+        List<Settlement> settlements = new ArrayList<>();
+        for (Job job : jobs()) {
+            if (job.giveBack()) {
+                // A job of its own, so that the worker ends only after both this settlement and the handler.
+                var givenBack = new Job(job.delivery());
+                givenBack.end();
+                jobs.add(givenBack);
+                var later = new Later(delay, Job.CANCELLED_BY_CLOSE);
+                settlements.add(new Settlement(givenBack, Settlement.Action.LATER, later));
+            }
+        }
+        return settlements;
     }
 
     synchronized void release(List<Settlement> settled) {
@@ -103,8 +108,8 @@ final class Places {
         return List.copyOf(jobs);
     }
 
-    synchronized boolean haveAllLostLeases() {
-        return jobs.size() == concurrency && jobs.stream().allMatch(Job::runsWithoutLease);
+    synchronized boolean seemAllHung(long timeoutMs) {
+        return jobs.size() == concurrency && jobs.stream().allMatch(job -> job.seemsHung(timeoutMs));
     }
 
     /** Whether overdue handlers have kept the worker for so long from working, or from stopping. */

@@ -17,7 +17,7 @@ final class Pool {
     private final Node node;
     private final Watchdog watchdog;
     private final Deque<Connection> idle = new LinkedBlockingDeque<>(IDLE_MAX);
-    private volatile InetAddress lastSilent;
+    private volatile InetAddress lastFailed;
 
     Pool(Node node, Watchdog watchdog) {
         this.node = node;
@@ -40,20 +40,13 @@ final class Pool {
         return idle.offerFirst(connection);
     }
 
-    /** Drops the idle connections of a silent address. New connections begin at the name's next address. */
-    void leave(InetAddress silent) {
-        lastSilent = silent;
+    /** Drops the idle connections of a failed address. New connections begin at the name's next address. */
+    void leave(InetAddress failed) {
+        lastFailed = failed;
         for (Connection connection : idle) {
-            if (connection.address().equals(silent) && idle.remove(connection)) {
+            if (connection.address().equals(failed) && idle.remove(connection)) {
                 connection.close();
             }
-        }
-    }
-
-    /** If all callers are interrupted early, a hanging address never counts as silent. */
-    void leaveIfInterrupted(InetAddress awaited) {
-        if (Thread.currentThread().isInterrupted()) {
-            leave(awaited);
         }
     }
 
@@ -66,7 +59,7 @@ final class Pool {
     private Connection connect(Connection.Limits limits) throws IOException {
         long connectBy = Math.min(limits.deadline(), Time.now() + limits.silenceMaxMs());
         List<InetAddress> addresses = new ArrayList<>(List.of(InetAddress.getAllByName(node.host())));
-        Collections.rotate(addresses, -(addresses.indexOf(lastSilent) + 1));
+        Collections.rotate(addresses, -(addresses.indexOf(lastFailed) + 1));
         for (int tried = 0; ; tried++) {
             var connection = new Connection(addresses.get(tried), limits);
             watchdog.watch(connection);
@@ -75,11 +68,10 @@ final class Pool {
                 return connection;
             } catch (IOException error) {
                 connection.close();
-                leaveIfInterrupted(connection.address());
+                leave(connection.address());
                 boolean isInterrupted = Thread.currentThread().isInterrupted();
                 boolean isLast = tried == addresses.size() - 1 || Time.now() >= connectBy || isInterrupted;
                 if (connection.hasTimedOut(error)) {
-                    leave(connection.address());
                     if (isLast) {
                         throw new SocketTimeoutException("timed out");
                     }

@@ -7,28 +7,29 @@ import java.util.Objects;
 
 /** What a publish takes beside its body. Each method changes this object, so do not call them while it is in use. */
 public final class PublishOptions {
-    final Map<String, String> query = new HashMap<>();
+    final Map<String, String> keys = new HashMap<>();
     final Map<String, String> headers = new HashMap<>();
+    long delayMs;
     Duration timeout;
 
     /** Begins without keys, delay and headers. */
     public PublishOptions() {}
 
-    /** For a topic with {@code dedup_key=given}. A batch takes none. */
+    /** For a topic with {@code dedup_key=given}. {@link Client#publishBatch} takes none. */
     public PublishOptions dedupKey(String key) {
-        query.put("dedup_key", Objects.requireNonNull(key, "dedupKey"));
+        keys.put("dedup_key", Objects.requireNonNull(key, "dedupKey"));
         return this;
     }
 
     /** For a topic with {@code order_key=given}. */
     public PublishOptions orderKey(String key) {
-        query.put("order_key", Objects.requireNonNull(key, "orderKey"));
+        keys.put("order_key", Objects.requireNonNull(key, "orderKey"));
         return this;
     }
 
-    /** Defers the delivery. A batch takes no delay. */
+    /** Defers the delivery. {@link Client#publishBatch} takes no delay. */
     public PublishOptions delay(Duration delay) {
-        query.put("defer", Long.toString(Time.milliseconds("delay", delay)));
+        delayMs = Time.milliseconds("delay", delay);
         return this;
     }
 
@@ -46,7 +47,7 @@ public final class PublishOptions {
         return this;
     }
 
-    /** Replaces the client's timeout for this publish. */
+    /** Replaces the client's timeout for this publish. It has no effect in an {@link Outgoing}. */
     public PublishOptions timeout(Duration timeout) {
         this.timeout = timeout;
         return this;

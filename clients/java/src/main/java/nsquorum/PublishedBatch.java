@@ -5,6 +5,6 @@ import java.util.OptionalInt;
 /**
  * All messages are stored, now or earlier.
  *
- * @param duplicates how many the topic recognised by their dedup keys; empty if the node did not say
+ * @param duplicates how many were stored before; empty if the node did not say
  */
 public record PublishedBatch(OptionalInt duplicates) {}

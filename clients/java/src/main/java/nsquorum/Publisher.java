@@ -2,12 +2,13 @@ package nsquorum;
 
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
+import java.security.SecureRandom;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.OptionalInt;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** The rules of a publish. */
 final class Publisher {
@@ -15,57 +16,35 @@ final class Publisher {
     private static final int HEADERS_MAX = 16;
     private static final int HEADER_BYTES_MAX = 2048;
     private static final int BATCH_HEADER_BYTES_MAX = 4 << 20;
-    private static final int WARNED_TOPICS_MAX = 10_000;
+    private static final SecureRandom RANDOM = new SecureRandom();
 
     private final Tracing tracing;
-    private final Set<String> warnedTopics = ConcurrentHashMap.newKeySet();
+    private final AtomicBoolean hasWarned = new AtomicBoolean();
 
     Publisher(Tracing tracing) {
         this.tracing = tracing;
     }
 
-    Published publish(Call call, String topic, byte[] body, PublishOptions options) throws Refused, Unavailable {
-        Map<String, String> query = new HashMap<>(options.query);
-        query.put("topic", topic);
-        Receipt receipt = store(call, Request.post("/pub", query, body), options.headers, OptionalInt.empty());
+    Published publish(Call call, String topic, Outgoing message) throws Refused, Unavailable {
+        Receipt receipt = store(call, topic, List.of(message), OptionalInt.empty());
         return new Published(receipt.id(), receipt.duplicates().orElse(0) == 1);
     }
 
-    PublishedBatch publishBatch(Call call, String topic, List<byte[]> bodies, PublishOptions options)
-            throws Refused, Unavailable {
-        // The server would ignore it.
-        if (options.query.containsKey("defer")) {
-            throw new IllegalArgumentException("a batch takes no delay");
-        }
-        if (bodies.isEmpty()) {
+    PublishedBatch publishBatch(Call call, String topic, List<Outgoing> messages) throws Refused, Unavailable {
+        if (messages.isEmpty()) {
             return new PublishedBatch(OptionalInt.of(0));
         }
-        long bytes = Integer.BYTES + bodies.stream().mapToLong(body -> Integer.BYTES + body.length).sum();
-        ByteBuffer batch = ByteBuffer.allocate(Math.toIntExact(bytes)).putInt(bodies.size());
-        for (byte[] body : bodies) {
-            batch.putInt(body.length).put(body);
-        }
-        Map<String, String> query = new HashMap<>(options.query);
-        query.put("topic", topic);
-        query.put("binary", "true");
-        var request = Request.post("/mpub", query, batch.array());
-        Receipt receipt = store(call, request, options.headers, OptionalInt.of(bodies.size()));
-        return new PublishedBatch(receipt.duplicates());
+        return new PublishedBatch(store(call, topic, messages, OptionalInt.of(messages.size())).duplicates());
     }
 
-    private Receipt store(Call call, Request request, Map<String, String> headers, OptionalInt batchSize)
+    private Receipt store(Call call, String topic, List<Outgoing> messages, OptionalInt batchSize)
             throws Refused, Unavailable {
-        String topic = request.query().get("topic");
         Tracing.Active span = tracing.sending(topic, batchSize);
         try {
-            Map<String, String> traced = withContext(headers, span.headers(), batchSize.orElse(1));
-            Receipt receipt = call.ask(withHeaders(request, traced), Receipt::read);
-            if (receipt.headerCount() < headers.size()) {
-                String detail = "the message is stored, but its headers may be lost: check the server and proxies";
-                throw new Unavailable("HEADERS_NOT_CONFIRMED", detail, true);
-            }
-            if (call.mayBeStored() && receipt.duplicates().isEmpty()) {
-                warnOnce(topic);
+            var request = Request.post("/publish", Map.of("topic", topic), encodeCall(messages, span.headers()));
+            Receipt receipt = call.ask(request, Receipt::read);
+            if (!receipt.isOnce() && !hasWarned.getAndSet(true)) {
+                Log.warning("until the cluster's upgrade is finished, a retried publish may be stored twice");
             }
             return receipt;
         } catch (Refused | Unavailable error) {
@@ -81,10 +60,28 @@ final class Publisher {
         }
     }
 
-    private static Request withHeaders(Request request, Map<String, String> headers) {
-        Map<String, String> query = new HashMap<>(request.query());
-        headers.forEach((name, value) -> query.put("header." + name, value));
-        return Request.post(request.path(), query, request.body());
+    /** Gives the call a random id, and the age 0. */
+    private static byte[] encodeCall(List<Outgoing> messages, Map<String, String> context) {
+        List<byte[]> texts = new ArrayList<>();
+        long bytes = Request.CALL_ID_BYTES + 2 * Integer.BYTES;
+        for (Outgoing message : messages) {
+            Map<String, String> query = new HashMap<>(message.options().keys);
+            withContext(message.options().headers, context, messages.size())
+                    .forEach((name, value) -> query.put("header." + name, value));
+            byte[] text = Request.encode(query).getBytes(StandardCharsets.UTF_8);
+            texts.add(text);
+            bytes += 3L * Integer.BYTES + text.length + message.body().length;
+        }
+        byte[] id = new byte[Request.CALL_ID_BYTES];
+        RANDOM.nextBytes(id);
+        ByteBuffer call = ByteBuffer.allocate(Math.toIntExact(bytes)).put(id).putInt(0).putInt(messages.size());
+        var nextText = texts.iterator();
+        for (Outgoing message : messages) {
+            byte[] text = nextText.next();
+            call.putInt((int) message.options().delayMs).putInt(text.length).put(text);
+            call.putInt(message.body().length).put(message.body());
+        }
+        return call.array();
     }
 
     private static Map<String, String> withContext(
@@ -108,11 +105,5 @@ final class Publisher {
 
     private static boolean isOfTracing(String name) {
         return name.equalsIgnoreCase("traceparent") || name.equalsIgnoreCase("tracestate");
-    }
-
-    private void warnOnce(String topic) {
-        if (warnedTopics.size() < WARNED_TOPICS_MAX && warnedTopics.add(topic)) {
-            Log.warning("a retried publish to %s may be stored twice, unless the topic has a dedup_key", topic);
-        }
     }
 }

@@ -17,7 +17,7 @@ final class Reasons {
 
     /** The error's text, or else its type. */
     static String plain(Throwable error) {
-        if (text(error).isEmpty() && !(error instanceof Retry)) {
+        if (text(error).isEmpty() && !(error instanceof Retry || error instanceof Later)) {
             return error.getClass().getSimpleName();
         }
         // The node cuts it to its bytes.

@@ -1,6 +1,7 @@
 package nsquorum;
 
 import java.net.URLEncoder;
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.Map;
@@ -9,6 +10,8 @@ import java.util.StringJoiner;
 
 /** {@code waitMs} is how long a healthy node may hold the request. */
 record Request(String path, Map<String, String> query, Map<String, String> headers, byte[] body, long waitMs) {
+    static final int CALL_ID_BYTES = 16;
+
     static Request post(String path, Map<String, String> query, byte[] body) {
         return new Request(path, query, Map.of(), body, 0);
     }
@@ -19,18 +22,31 @@ record Request(String path, Map<String, String> query, Map<String, String> heade
         return new Request(path, query, more, body, waitMs);
     }
 
+    /** After its id, a publish says how long ago the first attempt began that may have stored it. */
+    Request asRepeat(long ageMs) {
+        if (!isPublish()) {
+            return this;
+        }
+        // The clock is read in whole milliseconds, so 1 more rounds up.
+        return post(path, query, ByteBuffer.wrap(body.clone()).putInt(CALL_ID_BYTES, (int) (ageMs + 1)).array());
+    }
+
     Optional<String> topic() {
         return Optional.ofNullable(query.get("topic"));
     }
 
     boolean isPublish() {
-        return path.equals("/pub") || path.equals("/mpub");
+        return path.equals("/publish");
     }
 
     String target() {
-        var target = new StringJoiner("&", path + "?", "");
-        query.forEach((name, value) -> target.add(escape(name) + "=" + escape(value)));
-        return target.toString();
+        return path + "?" + encode(query);
+    }
+
+    static String encode(Map<String, String> query) {
+        var text = new StringJoiner("&");
+        query.forEach((name, value) -> text.add(escape(name) + "=" + escape(value)));
+        return text.toString();
     }
 
     private static String escape(String text) {

@@ -8,6 +8,7 @@ record Settlement(Job job, Action action, Throwable cause) {
     enum Action {
         FINISH,
         RETRY,
+        LATER,
         BURY,
         RETURN;
 
@@ -21,9 +22,9 @@ record Settlement(Job job, Action action, Throwable cause) {
         return job.delivery().id();
     }
 
-    /** A handler that throws {@link Retry} or {@link Bury} works as it should. */
-    boolean isUnplannedFailure() {
-        return cause != null && !(cause instanceof Retry) && !(cause instanceof Bury);
+    /** A handler that throws {@link Retry}, {@link Later} or {@link Bury} works as it should. */
+    private boolean isUnplannedFailure() {
+        return cause != null && !(cause instanceof Retry || cause instanceof Later || cause instanceof Bury);
     }
 
     JsonObject item(boolean hasTypedReason) {
@@ -32,6 +33,8 @@ record Settlement(Job job, Action action, Throwable cause) {
         item.addProperty("action", action.toString());
         if (cause instanceof Retry retry) {
             item.addProperty("delay", retry.delayMs + "ms");
+        } else if (cause instanceof Later later && action == Action.LATER) {
+            item.addProperty("delay", later.delayMs + "ms");
         }
         if (cause != null) {
             boolean isTyped = hasTypedReason && isUnplannedFailure();

@@ -1,6 +1,7 @@
 package nsquorum;
 
 import java.io.IOException;
+import java.net.InetAddress;
 import java.net.SocketTimeoutException;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -36,12 +37,9 @@ final class Transport {
             isKept = response.keepsConnection() && pool.keep(connection);
             return response;
         } catch (IOException | HttpException | IllegalArgumentException error) {
-            if (connection.hasTimedOut(error)) {
-                pool.leave(connection.address());
-                throw Failure.ofSilence(new SocketTimeoutException("timed out"), true);
-            }
-            pool.leaveIfInterrupted(connection.address());
-            throw Failure.ofSilence(error, true);
+            pool.leave(connection.address());
+            boolean hasTimedOut = connection.hasTimedOut(error);
+            throw Failure.ofSilence(hasTimedOut ? new SocketTimeoutException("timed out") : error, true);
         } finally {
             if (!isKept) {
                 connection.close();
@@ -59,6 +57,10 @@ final class Transport {
         }
         request.headers().forEach(head::addHeader);
         return head;
+    }
+
+    void leave(Node node, InetAddress failed) {
+        pools.get(node).leave(failed);
     }
 
     void closeIdle() {

@@ -19,8 +19,8 @@ public final class Worker {
     private int concurrency = 1;
     private long leaseMs = 60_000;
     private long handlerTimeoutMs = Time.NEVER;
-    private boolean isPatient;
-    private boolean hasTypedReasons;
+    private boolean isPatient = true;
+    private boolean hasTypedReasons = true;
     private String clientId;
     // Null until the worker begins.
     private volatile WorkerThreads threads;
@@ -69,16 +69,13 @@ public final class Worker {
         return this;
     }
 
-    /**
-     * A patient worker outlasts denials once a node has served it. After three failures in a row, it takes single
-     * messages with pauses until one succeeds. The default is false.
-     */
+    /** A patient worker outlasts denials once a node has served it. The default is true. */
     public Worker patient(boolean isPatient) {
         this.isPatient = isPatient;
         return this;
     }
 
-    /** Whether a failure's reason also has the exception's type and its root cause. The default is false. */
+    /** Whether a failure's reason also has the exception's type and its root cause. The default is true. */
     public Worker typedReasons(boolean hasTypedReasons) {
         this.hasTypedReasons = hasTypedReasons;
         return this;
@@ -118,8 +115,9 @@ public final class Worker {
     }
 
     /**
-     * Stops the worker, and waits until its handlers have ended and their results are settled. After the timeout or an
-     * interrupt, which stays set, the handlers go on in the background.
+     * Stops the worker, and waits until its handlers have ended and their results are settled. After the timeout it
+     * interrupts the handlers, and waits one more second while their messages go back. If the caller is interrupted,
+     * which stays set, the handlers go on in the background.
      *
      * @return whether the worker has ended
      */
@@ -127,7 +125,7 @@ public final class Worker {
         long timeoutMs = Time.milliseconds("timeout", timeout);
         stop();
         try {
-            return threads == null || threads.awaitEnd(timeoutMs);
+            return threads == null || threads.close(timeoutMs);
         } catch (InterruptedException interrupt) {
             Thread.currentThread().interrupt();
             return false;

@@ -1,5 +1,6 @@
 package nsquorum;
 
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -15,6 +16,8 @@ import java.util.concurrent.atomic.AtomicReference;
 /** One run of a worker: it receives, runs handlers, extends leases and settles. */
 final class WorkerThreads {
     private static final long CHECK_MS = 100;
+    // How long a close waits for the messages of cancelled handlers to go back.
+    private static final long GIVE_BACK_MS = 1000;
 
     private interface Task {
         void run() throws Exception;
@@ -74,8 +77,19 @@ final class WorkerThreads {
         }
     }
 
-    boolean awaitEnd(long timeoutMs) throws InterruptedException {
-        return ended.await(timeoutMs, TimeUnit.MILLISECONDS);
+    /** Cancels the handlers that outlast the timeout. Returns whether the worker has ended. */
+    boolean close(long timeoutMs) throws InterruptedException {
+        if (ended.await(timeoutMs, TimeUnit.MILLISECONDS)) {
+            return true;
+        }
+        List<Settlement> givenBack = places.cancelHandlers(Duration.ofMillis(settings.leaseMs()));
+        if (givenBack.isEmpty()) {
+            return false;
+        }
+        failed.addAll(givenBack);
+        Log.warning("close has cancelled %d handlers of %s/%s, whose messages go back",
+                givenBack.size(), settings.topic(), settings.channel());
+        return ended.await(GIVE_BACK_MS, TimeUnit.MILLISECONDS);
     }
 
     /** Does not wait for a handler that has called {@code System.exit}, because that call waits for this one. */
@@ -92,7 +106,7 @@ final class WorkerThreads {
         if (ended.getCount() == 0 || fatal.get() != null) {
             return new Health(Health.State.STOPPED, Optional.ofNullable(fatal.get()).or(health::lastError));
         }
-        if (health.state() == Health.State.WORKING && places.haveAllLostLeases()) {
+        if (health.state() == Health.State.WORKING && places.seemAllHung(settings.handlerTimeoutMs())) {
             return new Health(Health.State.STUCK, health.lastError());
         }
         return health;
@@ -148,12 +162,9 @@ final class WorkerThreads {
 
     private void handle(Job job) {
         Settlement settlement = runner.run(job);
-        // Renewals need the lock of the places, so a slow logger must not run under it.
-        if (places.noteEnded(settlement)) {
-            Log.warning("the handler of %s/%s keeps failing, so it gets single messages until one succeeds",
-                    settings.topic(), settings.channel());
-        }
-        if (settlement.action() == Settlement.Action.FINISH) {
+        if (job.isGivenBack()) {
+            places.release(List.of(settlement));
+        } else if (settlement.action() == Settlement.Action.FINISH) {
             succeeded.add(settlement);
         } else {
             failed.add(settlement);
@@ -175,7 +186,7 @@ final class WorkerThreads {
     /** A busy worker needs only this request. Returns whether it has settled the jobs. */
     private boolean finishAndReceive(List<Settlement> settlements) {
         boolean areFinishes = settlements.stream().allMatch(one -> one.action() == Settlement.Action.FINISH);
-        if (!areFinishes || !channel.takesResultsWithPolls() || !places.wantsMany()) {
+        if (!areFinishes || !channel.takesResultsWithPolls() || isStopping.get()) {
             return false;
         }
         int reserved = places.reserve(Channel.ITEMS_MAX - settlements.size());

@@ -1,0 +1,22 @@
+package nsquorum;
+
+import java.time.Duration;
+import java.util.Objects;
+
+/** Throw it in a handler to put the message back. That spends no attempt. */
+public final class Later extends RuntimeException {
+    private static final long serialVersionUID = 1;
+
+    final long delayMs;
+
+    /** The message waits at least for the delay. */
+    public Later(Duration delay) {
+        this(delay, "");
+    }
+
+    /** The message waits at least for the delay, and operators see the reason. */
+    public Later(Duration delay, String reason) {
+        super(Objects.requireNonNullElse(reason, ""));
+        delayMs = Time.milliseconds("delay", delay);
+    }
+}
