@@ -45,11 +45,11 @@ pub enum Decision {
 
 /// Whether the caller may do what it needs to. Every publish comes through here, so allowing allocates nothing.
 pub fn decide(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision {
-    let account = if need.is_client_operation() && !policy.requires_account_of(caller) {
-        None
-    } else {
-        caller.account
+    let is_open_without_account = match need {
+        Need::LookupList(_) => !policy.requires_accounts && !caller.is_outsider(),
+        _ => need.is_client_operation() && !policy.requires_account_of(caller),
     };
+    let account = caller.account.filter(|_| !is_open_without_account);
     if is_for_foreign_page(caller.page, account.is_some(), need) {
         return Decision::Refuse(Refusal::ForeignPage);
     }

@@ -42,10 +42,8 @@ impl NodeFiles {
         cluster: &Rc<dyn Cluster>,
         address: &str,
         node: u64,
+        attempts_max: usize,
     ) -> anyhow::Result<Option<Self>> {
-        let Some(attempts_max) = attempts_to_reach(&*cluster.at(vec![address.to_owned()]), node).await else {
-            return Ok(None);
-        };
         for _ in 0..attempts_max {
             match Self::freeze(cluster, address, &format!("?node={node}")).await {
                 Err(error) if kind_of(&error) == Some(FailureKind::UnknownBackup) => {}
@@ -145,20 +143,20 @@ impl NodeFiles {
     }
 }
 
-/// How many requests it may take to get to this node through a load balancer. `None` if it does not answer there.
+/// How many requests it may take to get to this node through a load balancer.
 /// Unlike freezing, asking for a report is not audited and has a short timeout.
-async fn attempts_to_reach(there: &dyn Cluster, node: u64) -> Option<usize> {
+pub(crate) async fn attempts_to_reach(there: &dyn Cluster, node: u64) -> anyhow::Result<usize> {
     for attempt in 1.. {
-        let report = there.report().await.ok()?.report;
+        let report = there.report().await?.report;
         let attempts_max = ATTEMPTS_PER_NODE * report.nodes.len();
         if report.asked.node == node {
-            return Some(attempts_max);
+            return Ok(attempts_max);
         }
         if attempt > attempts_max {
             break;
         }
     }
-    None
+    anyhow::bail!("another node answers there")
 }
 
 fn kind_of(error: &anyhow::Error) -> Option<FailureKind> {

@@ -9,7 +9,7 @@ use nsquorum_api::Timestamp;
 use nsquorum_api::cluster::{Node, Report};
 
 use crate::cluster::{AskedReport, Cluster, RequestFailure};
-use crate::node_files::NodeFiles;
+use crate::node_files::{NodeFiles, attempts_to_reach};
 use crate::observer::Observer;
 use crate::plan::{Coverage, first_sources};
 
@@ -173,8 +173,18 @@ impl Sources {
                 node == report.asked.node && *address != asked,
             )
         });
+        let mut cause = String::new();
         for address in addresses {
-            let Some(files) = NodeFiles::freeze_node(cluster, address, node).await? else {
+            let attempts_max = match attempts_to_reach(&*cluster.at(vec![address.clone()]), node).await {
+                Ok(attempts_max) => attempts_max,
+                Err(why) => {
+                    if Some(address) == announced.as_ref() {
+                        cause = format!(": {why:#}");
+                    }
+                    continue;
+                }
+            };
+            let Some(files) = NodeFiles::freeze_node(cluster, address, node, attempts_max).await? else {
                 continue;
             };
             if cluster.is_downgraded(address) {
@@ -188,7 +198,10 @@ impl Sources {
             }
             return Ok(files);
         }
-        bail!("node {node} cannot be reached at {}", announced.unwrap_or_default())
+        bail!(
+            "node {node} cannot be reached at {}{cause}",
+            announced.unwrap_or_default()
+        )
     }
 
     /// Tries one cut. After an error the frozen files are not usable any more.

@@ -63,7 +63,7 @@ class Outcomes(unittest.TestCase):
 
     def check_that_all_come_back(self, program):
         worker = self.start_worker(program, "crashing")
-        wait_for("the advice before any loss", lambda: "client_attempts" in self.command("doctor", "--json").stdout)
+        wait_for("the worker", lambda: "billing" in self.command("client", "list").stdout)
         self.post("/mpub?topic=invoices", "\n".join(INVOICES))
 
         def has_given_up_all():

@@ -283,7 +283,7 @@ fn without_required_accounts_a_token_does_not_limit_a_client() {
     let account = account(Role::Team, "");
     assert_eq!(
         allowed(&OPEN, &holder(&account)),
-        format!("public sign-in find list {CLIENT}")
+        format!("public sign-in find lookup-list list {CLIENT}")
     );
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use hyper::header::{AUTHORIZATION, COOKIE, HeaderMap};
 use nsquorum_access::{Account, Need};
 
-use super::PROXY_HEADERS;
 use super::tokens::{Holder, Tokens};
 use crate::Request;
 use crate::remote::RemoteClient;
@@ -17,6 +16,9 @@ pub(super) struct SignedIn;
 /// Among the extensions of a request for a route that nsqd or nsqlookupd has too.
 #[derive(Clone)]
 pub struct RouteOfNsq;
+
+/// By any of these a proxy says that it has passed a request on.
+pub(crate) const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
 
 /// Whether a proxy says that it has passed the request on.
 pub fn is_proxied(headers: &HeaderMap) -> bool {

@@ -30,6 +30,7 @@ pub use sign_on::SignOn;
 pub use tokens::{Holder, Reload, Session, Tokens};
 
 use self::audit::BegunChange;
+pub(crate) use self::callers::PROXY_HEADERS;
 use self::callers::bearer;
 use self::foreign_pages::{is_for_foreign_host, page_of};
 use self::refused_callers::RefusedCallers;
@@ -37,9 +38,6 @@ use crate::{RemoteClient, Request};
 
 /// The name of a session's cookie, or its beginning.
 pub(crate) const SESSION_COOKIE: &str = "nsquorum-session";
-
-/// By any of these a proxy says that it has passed a request on.
-pub(crate) const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
 
 /// Who has a role, and under which names the node is reached.
 pub struct Operators {
@@ -168,9 +166,11 @@ impl Access {
         self.policy().requires_account_of(&caller).then(|| Arc::clone(account))
     }
 
-    /// Whether accounts are required and there is none. That is the node's fault, and no client's.
+    /// Whether the tokens file is missing, or has no account although accounts are required. That is the node's fault,
+    /// and no client's.
     pub fn admits_nobody(&self) -> bool {
-        self.policy().requires_accounts && self.tokens().is_some_and(Tokens::is_empty)
+        self.tokens()
+            .is_some_and(|tokens| tokens.is_missing() || (self.policy().requires_accounts && tokens.is_empty()))
     }
 
     /// The name of a session's cookie.

@@ -65,6 +65,7 @@ struct Loaded {
     lines: BTreeMap<CredentialHash, Line>,
     digest: String,
     account_digests: BTreeMap<String, String>,
+    is_missing: bool,
 }
 
 /// See the module documentation.
@@ -112,7 +113,16 @@ impl Tokens {
         reload
     }
 
-    /// Whether no line counts, as when the file is missing.
+    /// Notes whether the file cannot be read. Call it before [`Self::load`], whose revocations close connections.
+    pub fn set_missing(&self, is_missing: bool) {
+        self.loaded.write().is_missing = is_missing;
+    }
+
+    pub(super) fn is_missing(&self) -> bool {
+        self.loaded.read().is_missing
+    }
+
+    /// Whether no line counts.
     pub(super) fn is_empty(&self) -> bool {
         self.loaded.read().lines.is_empty()
     }

@@ -248,6 +248,11 @@ impl Core {
         }
     }
 
+    /// A member that is down is expected there. The clients on its machine need the other nodes most.
+    pub(super) fn note_expected_address(&self, node: NodeId, address: IpAddr) {
+        self.members_at.lock().entry(node).or_insert(address.to_canonical());
+    }
+
     pub(super) fn is_member_at(&self, address: IpAddr) -> bool {
         self.members_at.lock().values().any(|at| *at == address.to_canonical())
     }

@@ -79,8 +79,9 @@ impl Dialler {
                 }
                 Err(evidence) => self.failed(evidence),
             };
+            let waiting = async { tokio::join!(tokio::time::sleep(delay), self.note_expected_address(delay)) };
             tokio::select! {
-                () = tokio::time::sleep(delay) => {}
+                _ = waiting => {}
                 // It may be the absent one. While that counts as gone, a new leader here would deliver again what
                 // its consumers hold.
                 () = peer_arrived, if is_absent => {}
@@ -89,6 +90,16 @@ impl Dialler {
         }
         if let Some(node) = self.known {
             self.core.forget(node);
+        }
+    }
+
+    /// A slow resolver must not delay the next attempt, so it has only `patience`.
+    async fn note_expected_address(&self, patience: Duration) {
+        let Some(node) = self.expected else { return };
+        if let Ok(Ok(found)) = tokio::time::timeout(patience, nsquorum_dial::resolve(&self.address)).await
+            && let Some(address) = found.first()
+        {
+            self.core.note_expected_address(node, address.ip());
         }
     }
 

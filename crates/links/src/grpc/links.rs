@@ -112,8 +112,8 @@ impl GrpcLinks {
         self.core.expected_by.subscribe()
     }
 
-    /// Whether another member of the cluster has been linked from this address since the start: its machine, or one
-    /// that stands before it.
+    /// Whether another member of the cluster has been linked from this address since the start, or else is dialled
+    /// there: its machine, or one that stands before it.
     pub fn is_member_at(&self, address: IpAddr) -> bool {
         self.core.is_member_at(address)
     }

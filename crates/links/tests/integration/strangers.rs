@@ -61,6 +61,14 @@ async fn a_node_that_is_no_member_is_not_linked_though_it_has_the_secret() {
     assert!(!one.links.is_member_at([192, 0, 2, 1].into()));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_machine_of_a_member_that_is_down_is_known() {
+    let absent = bind().local_addr().unwrap();
+    let peers = vec![PeerAddress::of(ONE, absent.to_string())];
+    let two = start_as(member(TWO, 1), bind(), options(), peers).await;
+    eventually("its address", || two.links.is_member_at(absent.ip()).then_some(())).await;
+}
+
 /// A member that was believed to have been started so often would be refused with every true start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_impossible_start_number_does_not_bar_the_member() {

@@ -58,7 +58,8 @@ impl Anybody {
 
     fn admin_networks(&self, networks: &[Network]) -> Finding {
         let mut everywhere = networks.iter().filter(|network| network.is_everywhere());
-        let is_open = everywhere.any(|network| self.may(network.trust(), Need::Cluster));
+        let is_open = (self.policy.opens_routes_of_nsq && self.is_client)
+            || everywhere.any(|network| self.may(network.trust(), Need::Cluster));
         finding(
             "admin_networks",
             (Some(!is_open), Level::Warning),

@@ -7,12 +7,9 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 
 use super::setting::Setting;
-use super::sources::{Mistakes, Origin, Sources};
+use super::sources::{FILE_VARIABLE, Mistakes, Origin, Sources};
 use super::{Capacity, Configuration, file};
 use crate::cli::log_lines::LogStyle;
-
-/// Names the configuration file.
-pub const FILE_VARIABLE: &str = "NSQUORUM_CONFIG";
 
 /// The flags as they were typed. They are checked together with the variables and the file.
 #[derive(Clone, Debug)]
@@ -81,6 +78,7 @@ impl ServeFlags {
     pub(crate) fn with(&self, variables: impl IntoIterator<Item = (OsString, OsString)>) -> Sources {
         let mut sources = Sources::default();
         if let Some(path) = self.0.get_one::<PathBuf>("config") {
+            sources.has_file = true;
             file::read(path, &mut sources);
         }
         for setting in Setting::all() {

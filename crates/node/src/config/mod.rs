@@ -20,9 +20,9 @@ use nsquorum_ids::FeatureLevel;
 pub use example::example;
 pub use file::{line_finder, read_text, scalar};
 pub use fitting::Capacity;
-pub use flags::{FILE_VARIABLE, ServeFlags};
+pub use flags::ServeFlags;
 pub use setting::Setting;
-pub use sources::{Mistakes, Origin, Sources};
+pub use sources::{FILE_VARIABLE, Mistakes, Origin, Sources};
 
 use crate::cli::ServeArgs;
 use crate::shared_settings;
@@ -62,7 +62,10 @@ impl Configuration {
             sources.default_to("client-networks", "all");
         }
         // The previous release would meet pins that nobody has asked it for.
-        if given.hold_feature_level == Some(FeatureLevel::PREVIOUS) {
+        if given
+            .hold_feature_level
+            .is_some_and(|held| held <= FeatureLevel::PREVIOUS)
+        {
             sources.default_to("pin-settings", "false");
         }
         sources.judge_slips();

@@ -9,6 +9,8 @@ use nsquorum_display::{shortened, visible};
 
 use super::setting::{Setting, VARIABLE_PREFIX};
 
+/// Names the configuration file.
+pub const FILE_VARIABLE: &str = "NSQUORUM_CONFIG";
 /// Variables that begin so are meant for a node, and ignoring one may leave it alone.
 const SLIPS: [&str; 3] = ["CLUSTER_SEED", "CLUSTER_SECRET", "SEEDS"];
 const MISTAKE_CHARS_MAX: usize = 400;
@@ -66,6 +68,7 @@ pub struct Sources {
     pub(super) values: BTreeMap<&'static str, (Origin, Option<Vec<OsString>>)>,
     pub(super) mistakes: Mistakes,
     pub(super) warnings: Vec<String>,
+    pub(super) has_file: bool,
     /// The variables that are no settings, each with the setting that was probably meant.
     slips: Vec<(String, &'static Setting)>,
 }
@@ -126,6 +129,9 @@ impl Sources {
                 // A file of variables that was saved with CRLF leaves the CR in each value.
                 let trimmed = value.to_str().map(|text| text.trim().into());
                 self.give(setting, Origin::Variable, vec![trimmed.unwrap_or(value)]);
+            } else if is_near_file_variable(&name) && !value.is_empty() && !self.has_file {
+                let text = format!("{} is no setting; did you mean {FILE_VARIABLE}?", visible(&name));
+                self.mistakes.add(Origin::Variable, &text);
             } else if let Some(meant) = meant_by(key).filter(|_| !value.is_empty()) {
                 self.slips.push((name.into_owned(), meant));
             }
@@ -144,6 +150,15 @@ impl Sources {
     }
 }
 
+/// Such a slip would drop every guard of the file.
+fn is_near_file_variable(name: &str) -> bool {
+    let stem = name
+        .strip_suffix("_FILE")
+        .or(name.strip_suffix("_PATH"))
+        .unwrap_or(name);
+    name != FILE_VARIABLE && strsim::osa_distance(stem, FILE_VARIABLE) <= 1
+}
+
 /// The setting that a variable is close to. `key` is its name without the prefix.
 fn meant_by(key: &str) -> Option<&'static Setting> {
     // Kubernetes makes variables with these words for each Service.
@@ -152,6 +167,12 @@ fn meant_by(key: &str) -> Option<&'static Setting> {
     }
     if let Some(file) = Setting::named(&format!("{}_file", key.to_lowercase())) {
         return Some(file);
+    }
+    if let Some(without_file) = key
+        .strip_suffix("_FILE")
+        .and_then(|key| Setting::named(&key.to_lowercase()))
+    {
+        return Some(without_file);
     }
     let meant = Setting::similar_to(key)?;
     let is_close = strsim::osa_distance(key, &meant.key().to_uppercase()) <= 2;

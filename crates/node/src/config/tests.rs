@@ -82,9 +82,22 @@ fn a_misspelt_variable_that_leaves_its_setting_without_a_value_is_a_mistake() {
         ("NSQUORUM_REQUIRE_ACCOUNT", "NSQUORUM_REQUIRE_ACCOUNTS"),
         ("NSQUORUM_ENCRYPTION_KEY", "NSQUORUM_ENCRYPTION_KEY_FILE"),
         ("NSQUORUM_CLUSTER_SEED", "NSQUORUM_CLUSTER_SEEDS"),
+        ("NSQUORUM_TLS_CERT_FILE", "NSQUORUM_TLS_CERT"),
     ] {
         let found = mistakes(sources("", &[(slip, "secret")], &[]));
         assert_eq!(found, [format!("{slip} is no setting; did you mean {meant}?")]);
+    }
+}
+
+#[test]
+fn a_misspelt_variable_for_the_file_is_a_mistake() {
+    for slip in ["NSQUORUM_CONFG", "NSQUORUM_CONFIG_FILE"] {
+        let mut sources = Sources::default();
+        sources.read_variables([(slip.into(), "node.toml".into())]);
+        assert_eq!(
+            mistakes(sources),
+            [format!("{slip} is no setting; did you mean NSQUORUM_CONFIG?")]
+        );
     }
 }
 

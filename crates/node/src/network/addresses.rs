@@ -117,7 +117,8 @@ fn choose(addresses: Vec<SocketAddr>, is_own: impl Fn(SocketAddr) -> bool) -> Op
 /// Whether this machine has the address.
 pub fn is_own_address(mut address: SocketAddr) -> bool {
     address.set_port(0);
-    UdpSocket::bind(address).is_ok()
+    // With `ip_nonlocal_bind` any address can be bound, but only an own one has a route to itself.
+    UdpSocket::bind(address).is_ok_and(|socket| socket.local_addr().and_then(|own| socket.connect(own)).is_ok())
 }
 
 /// Writes the addresses so that a reader never sees half of the file.

@@ -66,6 +66,7 @@ pub(super) async fn follow(
         if look().await != file {
             continue;
         }
+        tokens.set_missing(file.is_err());
         let mut reload = tokens.load(file.as_deref().unwrap_or_default());
         reload.mistakes.extend(file.as_ref().err().cloned());
         match reload.mistakes.first() {

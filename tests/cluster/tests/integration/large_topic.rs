@@ -27,6 +27,8 @@ const BODIES_PER_MB: usize = 100;
 const PUBLISHERS: u32 = 32;
 const BODY: [u8; 200] = [b'm'; 200];
 const CUTS: u64 = 3;
+/// Otherwise both nodes keep the topic from the start, and there is nothing to move.
+const ONE_REPLICA: &str = "--replication-factor=1";
 /// A link has so much of one group under way, which is sent again after a cut.
 const UNDER_WAY_MAX: u64 = 17 << 20;
 const SENT: &str = "nsquorum_link_sent_bytes_total";
@@ -114,7 +116,7 @@ async fn move_topic(source: &Replica, target: &Replica, cuts: &[u64], deadline: 
 async fn a_copy_goes_on_where_it_was_cut_and_becomes_level_under_load() {
     let (seed, megabytes) = (seed(), count("NSQUORUM_TOPIC_MB", 500));
     println!("{megabytes} MB; NSQUORUM_SEED={seed}");
-    let mut fleet = Fleet::begin_alone(Fleet::local_places(2).unwrap(), Disk::plain, &[])
+    let mut fleet = Fleet::begin_alone(Fleet::local_places(2).unwrap(), Disk::plain, &[ONE_REPLICA])
         .await
         .unwrap();
     fleet.create(TOPIC, &["c"]).await.unwrap();
@@ -164,7 +166,7 @@ async fn a_copy_goes_on_where_it_was_cut_and_becomes_level_under_load() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_copy_that_waits_for_the_copy_rate_becomes_level_under_load() {
-    let flags = ["--copy-rate", "1MiB"];
+    let flags = ["--copy-rate", "1MiB", ONE_REPLICA];
     let mut fleet = Fleet::begin_alone(Fleet::local_places(2).unwrap(), Disk::plain, &flags)
         .await
         .unwrap();
