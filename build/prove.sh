@@ -124,7 +124,7 @@ line_libraries() {
     "$tree/tests/run" "$tree/tests/clients" test_publishing test_working test_leases test_rounds test_leaders \
         test_tracing.Tracing.test_one_trace_leads_through_a_failed_attempt_and_a_redrive
 }
-line_libraries_workers() { tests/run tests/clients prove_workers; }
+line_libraries_workers() { tests/run tests/clients prove_workers prove_long_job; }
 line_libraries_python() { tests/run tests/clients prove_python_frameworks; }
 line_libraries_spring() { tests/run tests/clients prove_spring; }
 line_libraries_bench() {
@@ -192,7 +192,7 @@ line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death pause
 line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }
 line_upgrade() { # two releases in one cluster
     with_previous_release cluster_test upgrade
-    with_previous_release tests/run tests/features/teams prove_upgrade
+    with_previous_release tests/run tests/features/teams prove_upgrade prove_defaults
     with_previous_release tests/run tests/features/forwarding prove_releases
 }
 line_way_back() { with_previous_release tests/run tests/features/forwarding prove_way_back; }

@@ -58,7 +58,7 @@ impl RefusalQuota {
         }
         let kind = match entry.path.as_str() {
             _ if entry.is_polling => "polling",
-            "/pub" | "/mpub" | "/forward" | "/forward/report" | "PUB" | "MPUB" | "DPUB" => "publish",
+            "/pub" | "/mpub" | "/publish" | "/forward" | "/forward/report" | "PUB" | "MPUB" | "DPUB" => "publish",
             "/receive" | "/settle" | "/failure" | "SUB" => "consume",
             "/api/v1/sign-in" => "sign-in",
             _ => &entry.method,

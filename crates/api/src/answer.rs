@@ -79,6 +79,37 @@ impl Sought {
     }
 }
 
+/// What a message waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WaitCause {
+    /// An earlier message of its order key.
+    Key,
+    /// The end of its delay.
+    DueTime,
+    /// The end of a pause of its channel or topic.
+    Pause,
+    /// Its channel's `rate` or `max_in_flight`.
+    Limit,
+    /// A consumer with room.
+    Consumer,
+}
+crate::as_word!(WaitCause);
+
+impl WaitCause {
+    /// For people. `behind` is the earlier message of its key.
+    pub fn words(self, behind: Option<Id>) -> String {
+        match (self, behind) {
+            (Self::Key, Some(id)) => format!("waits for {id}, an earlier message of its key"),
+            (Self::Key, None) => "waits for an earlier message of its key".to_owned(),
+            (Self::DueTime, _) => "waits for its due time".to_owned(),
+            (Self::Pause, _) => "waits for the end of a pause".to_owned(),
+            (Self::Limit, _) => "waits for the channel's rate or max_in_flight".to_owned(),
+            (Self::Consumer, _) => "waits for a consumer with room".to_owned(),
+        }
+    }
+}
+
 /// Where a message is in a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -184,6 +215,15 @@ pub struct Message {
     /// Of a dead letter on an ordered channel: how many messages of its key wait behind it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parked: Option<u64>,
+    /// What it waits for, if it is waiting or deferred.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<WaitCause>,
+    /// The message of its key that has to end first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub behind: Option<Id>,
+    /// The `client_id` of the consumer that holds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holder: Option<String>,
     /// When it is due, if it waits for a retry or its producer has deferred it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due: Option<Timestamp>,

@@ -141,6 +141,10 @@ pub enum ErrorCode {
     InvalidReceipt,
     /// The body of the request is too long.
     BodyTooBig,
+    /// A message is longer than `--max-msg-size`.
+    MsgTooBig,
+    /// A message has no body.
+    MsgEmpty,
     /// The body is compressed, and would have to be split into lines.
     BodyCompressed,
     /// A rule finds several different values, or an element with children.
@@ -204,7 +208,8 @@ impl ErrorCode {
             | Self::IdsInUse
             | Self::TopicHasSettings => 409,
             Self::KeyReused => 422,
-            Self::BodyTooBig => 413,
+            Self::BodyTooBig | Self::MsgTooBig => 413,
+            Self::MsgEmpty => 400,
             Self::BodyCompressed => 415,
             Self::TooManySearches => 429,
             Self::Unavailable | Self::TopicFull => 503,

@@ -24,7 +24,7 @@ mod word;
 
 pub use answer::{
     ChannelSettings, Count, Death, FailureReason, Message, MessageState, SettingValues, Sought, StateFilter,
-    TopicSettings,
+    TopicSettings, WaitCause,
 };
 pub use change::{
     Bound, Change, ChangeOptions, ChannelSetUp, Effect, IDS_MAX, REPLICAS_MAX, Selection, SetUp, TopicChange,
@@ -45,9 +45,6 @@ pub const ID_HEADER: &str = "x-nsq-id";
 
 /// Header of the answer to `/pub` and `/mpub`: how many headers the node has taken. nsqd ignores them.
 pub const HEADERS_HEADER: &str = "x-nsq-headers";
-
-/// Header of `/pub`: `true` says that an earlier attempt of this same publish may have been stored.
-pub const REPEAT_HEADER: &str = "x-nsq-repeat";
 
 /// Header of the answer to `/pub`: `true` or `false`. Only this header proves that a dedup key was checked.
 pub const DUPLICATE_HEADER: &str = "x-nsq-duplicate";

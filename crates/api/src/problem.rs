@@ -114,6 +114,9 @@ pub enum ProblemCode {
     AccountRefused,
     /// In the last five minutes a node has refused a machine that is not in `--client-networks`. This is advice.
     ClientRefused,
+    /// The attempts of a channel with `http_receive` last under an hour, so an outage makes dead letters. This is
+    /// advice.
+    ShortRetries,
     /// A key rule looks like two rules without a comma between them. This is advice.
     JoinedKeyRules,
     /// Within the last day another program has deleted files of a node's database, which saved them. This is advice.

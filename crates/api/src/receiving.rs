@@ -141,6 +141,10 @@ pub struct ReceivedMessage {
     pub timestamp: Timestamp,
     /// Its deliveries, this one included.
     pub attempts: u16,
+    /// True if a failure would make it a dead letter. Otherwise absent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(required = false)]
+    pub last_attempt: bool,
     /// Its dedup key, as text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dedup_key: Option<String>,
@@ -174,13 +178,13 @@ pub struct SettleItem {
     pub receipt: String,
     /// What to do.
     pub action: SettleAction,
-    /// With `retry`: replaces the step of the schedule. It is cut to the longest of `--max-req-timeout`,
-    /// the schedule's steps and the topic's `max_defer`.
+    /// With `retry`: replaces the step of the schedule. With `later`: the least wait. It is cut to the longest of
+    /// `--max-req-timeout`, the schedule's steps and the topic's `max_defer`.
     pub delay: Option<String>,
-    /// With `extend`: the lease lasts at least so long from now. It is cut to `--max-msg-timeout` after the
-    /// delivery.
+    /// With `extend`: the lease lasts at least so long from now. It is cut to 12 hours after the delivery, or to a
+    /// written `--max-msg-timeout`.
     pub lease: Option<String>,
-    /// With `retry` and `bury`: why the message has failed. It is cut to 255 bytes.
+    /// With `retry`, `later` and `bury`: why the message has failed. It is cut to 255 bytes.
     #[serde(default, deserialize_with = "lossy")]
     pub reason: Option<String>,
 }
@@ -218,6 +222,9 @@ pub enum SettleAction {
     Finish,
     /// It has failed, and comes again unless this was its last attempt.
     Retry,
+    /// It cannot be done now, and this costs no attempt. It waits at least a second for each time that it was put back,
+    /// up to ten minutes.
+    Later,
     /// It becomes a dead letter. The channel needs `max_attempts`.
     Bury,
     /// It needs more time.

@@ -57,6 +57,8 @@ pub struct FrontendConfig {
     pub release: String,
     /// A publish without an answer for this long fails (its outcome is then unknown).
     pub publish_timeout: Duration,
+    /// How long a consumer over HTTP may hold a message, with all extensions.
+    pub lease_max: Duration,
     /// Lets consumers settle the messages that they hold before the node stops.
     pub drain: Drain,
     /// The name under which others reach this node (`/info`).

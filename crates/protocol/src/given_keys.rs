@@ -19,6 +19,19 @@ pub struct GivenKeys {
     pub idempotency_key: Option<Box<[u8]>>,
     /// The parameters `header.NAME`. They take the same way as the keys, and every topic stores them.
     pub headers: Headers,
+    /// The producer's call, if it has an id.
+    pub call: Option<Call>,
+    /// Where the messages of a call differ: the keys and headers of each, in place of those above.
+    pub each: Box<[Self]>,
+}
+
+/// Names a call in all its tries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Call {
+    /// Random, or a hash.
+    pub id: u128,
+    /// 0 unless an earlier try may have stored. Then the time since the first such try.
+    pub repeat_ms: u32,
 }
 
 /// Parameters from which no key can be taken for certain.
@@ -99,7 +112,18 @@ impl GivenKeys {
 
     /// Whether the producer counts on a key being used.
     pub const fn has_parameter(&self) -> bool {
-        self.dedup.is_some() || self.order.is_some()
+        self.dedup.is_some() || self.order.is_some() || !self.each.is_empty()
+    }
+
+    /// What was given for the message at this place, from 0.
+    pub fn of_message(&self, index: usize) -> &Self {
+        self.each.get(index).unwrap_or(self)
+    }
+
+    /// What the headers of so many messages take together.
+    pub fn header_bytes(&self, message_count: usize) -> usize {
+        let own: usize = self.each.iter().map(|given| given.headers.bytes_for(1)).sum();
+        own + self.headers.bytes_for(message_count)
     }
 }
 

@@ -10,6 +10,7 @@
 //! - `decoder`: from a connection's bytes to commands.
 //! - `compression`: Snappy and Deflate.
 
+mod call;
 mod command;
 pub mod compression;
 mod decoder;
@@ -25,13 +26,14 @@ mod mpub;
 mod name;
 mod text;
 
+pub use call::{CallBody, InvalidCall};
 pub use command::{Command, ConnectionState};
 pub use decoder::decode_context::DecodeContext;
 pub use decoder::{Decoder, MAX_LINE_LENGTH};
 pub use encode::MAGIC_V2;
 pub use error::{ErrorCode, Fatality, InFlightError, ProtocolError};
 pub use frame::{Frame, FrameDecoder, FrameError};
-pub use given_keys::{GivenKeys, InvalidKeys};
+pub use given_keys::{Call, GivenKeys, InvalidKeys};
 pub use handshake::identify::IdentifyRequest;
 pub use handshake::lookup_identify::{InvalidLookupIdentify, LookupIdentify};
 pub use handshake::magic::take_magic;

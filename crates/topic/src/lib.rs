@@ -18,6 +18,7 @@
 //! - `history`: what has become of one message on each channel.
 
 pub mod batch;
+mod calls;
 mod channel;
 mod format;
 mod forwarding;
@@ -40,6 +41,7 @@ pub use batch::{
     BatchBuilder, BatchHeader, BatchView, CopyEvent, Event, LeaderStart, LeaseChange, MessageView, NewMessage, Origin,
     RequeueCause, RetainedMessage, SeekTarget,
 };
+pub use calls::{Calls, StoredCall};
 pub use channel::dead_letters::{DeadLetters, Death};
 pub use channel::ending::Ending;
 pub use channel::given_up::{GIVEN_UP_MAX, GivenUp, GivenUpMessage};

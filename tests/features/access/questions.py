@@ -26,6 +26,7 @@ SPECIAL_CHANNELS = [*CHANNELS, "ours/c-new", "ours/c.dead", "audit/c"]
 ID = "00000000ffffffff"
 NODE = "999"
 BINARY_MESSAGES = struct.pack(">II", 1, 5) + b"hello"
+CALL = struct.pack(">16sIIIII", b"a call", 0, 1, 0, 0, 5) + b"hello"
 HELLO_CRC32C = 0x9A71BB4C
 # The layout is in crates/api/src/forward.rs.
 FORWARD_HEADER = b"NSQf" + struct.pack("<QQQQ", 1, 0, 0, 0)
@@ -97,6 +98,7 @@ CLIENTS = [
     *ask("POST /api/v1/sign-out, tcp AUTH, lookup-tcp REGISTER"),
     *ask("POST /pub", SPECIAL_TOPICS, b"hello"),
     *ask("POST /mpub", TOPICS, b"hello"),
+    *ask("POST /publish", TOPICS, CALL),
     *ask("POST /forward", TOPICS, FORWARDED_MESSAGE),
     *ask("POST /forward/report, GET /api/v1/hosts"),
     *ask("POST /receive", SPECIAL_CHANNELS),

@@ -37,6 +37,7 @@ REASONS_FOR_NO_ALERT = {
     "node_setup": "it follows from how the node was set up, and lasts until an operator changes that",
     "not_reporting": "the cluster raises host_silent if that node had a backlog",
     "second_cluster": "it follows a restore or recovery, whose operator checks `status`",
+    "short_retries": "it follows from settings that the channel's owner has chosen",
     "sole_seed": "it follows from the flags, and harms nothing until that node loses its disk",
     "topic_lost": "the restore or recovery has told its operator, and `status` repeats it until it is dismissed",
     "two_nodes": "an operator has chosen the number of nodes",

@@ -135,11 +135,6 @@ class Answers(unittest.TestCase):
         self.post(f"/mpub?topic={self.topic}", b"only declared", headers=declared)
         self.assertEqual(self.stored_bodies(), [packed, b"only declared"])
 
-    def test_mpub_names_an_ignored_idempotency_key(self):
-        for sent, ignored in [({"Idempotency-Key": "17"}, "Idempotency-Key"), ({}, None)]:
-            _, headers = self.request("POST", f"/mpub?topic={self.topic}", b"first\nsecond", sent)
-            self.assertEqual(headers["X-NSQ-Ignored"], ignored)
-
     def test_a_refused_batch_names_the_message_and_the_missing_part(self):
         self.configure_topic("dedup_key=json:/seller,json:/number")
         bodies = [b'{"seller":1,"number":1}', b'{"seller":1}', b'{"seller":1,"number":3}']

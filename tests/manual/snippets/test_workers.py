@@ -110,8 +110,7 @@ class Workers(ProductionTest):
 
     def consumes_in_order(self, language):
         self.shell(SETUP)
-        self.assertRegex(self.nsquorum(f"topic show {self.topic} --json"), r'"max_attempts": ?"?8\b')
-        self.assertIn("10s,1m,1h", self.nsquorum(f"topic show {self.topic}"))
+        self.assertRegex(self.nsquorum(f"topic show {self.topic} --json"), r'"max_attempts": ?"?30\b')
         self.shorten_retries()
         lines = self.start(language, self.adapted(CONSUMERS[language] % page.snippet(STOCK[language], language, 1)))
 

@@ -82,7 +82,9 @@ impl Admin {
                     },
                 ))
             }
-            _ => Err(ErrorCode::Unavailable.because("the client has left, or its node is silent")),
+            _ => Err(ErrorCode::Unavailable.because(
+                "the client has left, or its node is silent, or it is an HTTP worker, which has no connection to close",
+            )),
         }
     }
 }

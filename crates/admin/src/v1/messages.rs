@@ -193,6 +193,9 @@ impl Admin {
                     attempts: there.and_then(|there| there.attempts),
                     death: there.and_then(|there| there.death.clone()),
                     parked: there.and_then(|there| there.parked),
+                    waits_for: there.and_then(|there| there.waits_for),
+                    behind: there.and_then(|there| there.behind),
+                    holder: there.and_then(|there| there.holder.clone()),
                     due: there
                         .filter(|there| there.state == Some(MessageState::Deferred))
                         .and_then(|there| there.due),

@@ -68,6 +68,9 @@ impl HistoryStep {
 
     /// For people, without the time and the reason.
     pub fn words(&self) -> String {
+        if self.cause.as_deref() == Some("later") {
+            return "put back for later".to_owned();
+        }
         let what = if let Some(outcome) = self.outcome {
             outcome.words().to_owned()
         } else if let Some(attempt) = self.attempt {

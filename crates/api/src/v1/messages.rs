@@ -34,6 +34,15 @@ pub struct Whereabouts {
     pub death: Option<Death>,
     /// Of a dead letter: how many messages wait behind it.
     pub parked: Option<u64>,
+    /// What it waits for, if it is waiting or deferred.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<crate::WaitCause>,
+    /// The message of its key that has to end first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub behind: Option<Id>,
+    /// The `client_id` of the consumer that holds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holder: Option<String>,
     /// When it is due, while it is deferred.
     pub due: Option<Timestamp>,
     /// The newest reason that a consumer has given.
@@ -213,6 +222,7 @@ impl AuditRecord {
                 "/api/v1/sign-in",
                 "/pub",
                 "/mpub",
+                "/publish",
                 "/forward",
                 "/receive",
                 "/settle",

@@ -41,6 +41,7 @@ pub(crate) const fn requeue_word(cause: RequeueCause) -> &'static str {
         RequeueCause::Timeout => "timeout",
         RequeueCause::Disconnect => "disconnect",
         RequeueCause::Buried => "buried",
+        RequeueCause::Later => "later",
     }
 }
 

@@ -63,6 +63,7 @@ impl TopicHost for Broker {
                 read_cache: inner.read_cache.clone(),
                 in_flight_budget: inner.in_flight_budget.clone(),
                 blocked_budget: inner.blocked_budget.clone(),
+                calls_budget: inner.calls_budget.clone(),
                 environment: inner.config.environment.clone(),
                 cluster,
                 windows: inner.windows.clone(),

@@ -111,8 +111,8 @@ impl Broker {
                 given: GivenKeys {
                     dedup: given_key(&message.dedup_key),
                     order: given_key(&message.order_key),
-                    idempotency_key: None,
                     headers: message.headers,
+                    ..GivenKeys::default()
                 },
             });
             let age_ns = if is_resent {

@@ -134,6 +134,7 @@ struct Inner {
     read_cache: ReadCache,
     in_flight_budget: SharedBudget,
     blocked_budget: SharedBudget,
+    calls_budget: SharedBudget,
     windows: WindowBudget,
     peers: OnceLock<Arc<Peers>>,
     new_groups: RwLock<NewGroups>,
@@ -176,6 +177,7 @@ impl Broker {
             read_cache: ReadCache::new(config.window_bytes_max.saturating_mul(READ_CACHE_WINDOWS)),
             in_flight_budget: SharedBudget::of_messages_in_flight(config.set_aside_max),
             blocked_budget: SharedBudget::of_blocked_bytes(),
+            calls_budget: SharedBudget::of_calls(config.set_aside_max),
             windows: WindowBudget::new(config.window_bytes_max),
             config,
             leaders: Leaders::new(Arc::clone(&cluster), Arc::clone(&routes)),
@@ -314,7 +316,7 @@ impl Broker {
     }
 
     fn send_publish(&self, topic: &TopicName, publish: Publish) {
-        if publish.given.headers.bytes_for(publish.messages.len()) > Headers::BATCH_BYTES_MAX {
+        if publish.given.header_bytes(publish.messages.len()) > Headers::BATCH_BYTES_MAX {
             publish.answer_client(Err(PublishError::BatchHeadersTooLong));
         } else if self.client.is_some() && self.inner.audit_topic.get() == Some(topic) {
             publish.answer_client(Err(PublishError::AuditTopic));

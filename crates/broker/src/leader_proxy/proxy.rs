@@ -33,6 +33,7 @@ pub(super) enum LeaderContact {
 
 /// What the shell has to do for a proxy.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly every output is the large one")]
 pub(crate) enum ProxyOutput {
     /// Send this to another node.
     Send { to: NodeId, frame: Framed<ToLeader> },

@@ -192,6 +192,7 @@ impl Leader {
             crc32c: 0,
             attempts_max: None,
             allows_prefetch: false,
+            is_last_attempt: false,
             keys: None,
         };
         let subscription = SUBSCRIPTION;

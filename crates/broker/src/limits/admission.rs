@@ -43,7 +43,7 @@ pub const fn publish_bytes(bodies: usize, messages: usize) -> usize {
 /// The [`publish_bytes`] of these messages, and their headers.
 pub(crate) fn bytes_of_publish(messages: &[NewMessage], given: &GivenKeys) -> usize {
     let body_bytes = messages.iter().map(|message| message.body.len()).sum();
-    publish_bytes(body_bytes, messages.len()) + given.headers.bytes_for(messages.len())
+    publish_bytes(body_bytes, messages.len()) + given.header_bytes(messages.len())
 }
 
 #[derive(Debug)]

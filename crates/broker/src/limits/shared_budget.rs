@@ -12,6 +12,9 @@ const BLOCKED_BYTES_MAX: u64 = 64 << 20;
 /// So much a channel may have in any case: one stuck key must not stop every ordered channel of the node.
 const BLOCKED_BYTES_GUARANTEED: u64 = 256 << 10;
 
+/// So many ids of calls a topic may remember in any case.
+const CALLS_GUARANTEED: u64 = 256;
+
 /// A clone refers to the same budget.
 #[derive(Clone, Debug)]
 pub(crate) struct SharedBudget {
@@ -35,6 +38,12 @@ impl SharedBudget {
     /// For the bytes in which ordered channels note what waits behind each key.
     pub(crate) fn of_blocked_bytes() -> Self {
         Self::new(BLOCKED_BYTES_MAX, BLOCKED_BYTES_GUARANTEED)
+    }
+
+    /// For the ids of calls. With the other replicas' copies, one takes as much memory as four messages that are set
+    /// aside.
+    pub(crate) fn of_calls(set_aside_max: u64) -> Self {
+        Self::new(set_aside_max / 4, CALLS_GUARANTEED)
     }
 
     /// Notes how much a channel has now. Returns how much it may have.

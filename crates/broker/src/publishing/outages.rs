@@ -75,6 +75,7 @@ impl Outages {
             | PublishError::InBatch(_)
             | PublishError::DeferTooLong
             | PublishError::DuplicateInFlight(_)
+            | PublishError::CallForgotten
             | PublishError::BehindRefusal
             | PublishError::RunBusy
             | PublishError::TopicHasSettings

@@ -98,6 +98,10 @@ pub enum PublishError {
     /// finish the original. Nothing was stored.
     #[error("a deferred duplicate of message {0}, which a consumer may hold; retry with REQ")]
     DuplicateInFlight(Id),
+    /// An earlier try of the call may be stored, and the topic has forgotten the ids of that time. This one has stored
+    /// nothing.
+    #[error("an earlier try may be stored, and the topic no longer remembers the calls of that time")]
+    CallForgotten,
     /// An earlier publish of its connection has failed.
     #[error("an earlier publish of the connection has failed")]
     BehindRefusal,

@@ -112,6 +112,9 @@ pub struct ChannelFigures {
     pub patience_seconds: u64,
     /// Whether it has a retry schedule.
     pub has_schedule: bool,
+    /// With `http_receive` and `max_attempts`: how long a message that always fails lives.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attempts_seconds: Option<u64>,
     /// Whether messages wait because of `rate` or `max_in_flight`.
     pub is_limited: bool,
     /// Kept messages that a seek would skip.

@@ -36,10 +36,10 @@ pub(crate) struct IdleStatsSlot {
 }
 
 impl IdleStatsSlot {
-    /// Leaves out the clients, of which metrics show only the number.
+    /// Leaves out the connections, of which metrics show only the number.
     pub(crate) fn fill(&mut self, mut stats: TopicStats) {
         for channel in &mut stats.channels {
-            channel.clients = Vec::new();
+            channel.clients.retain(|consumer| consumer.client.is_poll);
         }
         self.all.0.lock().insert(self.group, stats);
         self.is_filled = true;

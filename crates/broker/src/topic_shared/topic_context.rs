@@ -185,6 +185,7 @@ pub(crate) struct TopicContext {
     pub(crate) read_cache: ReadCache,
     pub(crate) in_flight_budget: SharedBudget,
     pub(crate) blocked_budget: SharedBudget,
+    pub(crate) calls_budget: SharedBudget,
     /// Which ids the messages have, as read when this node last began to lead.
     pub(crate) ids: MessageIds,
     /// What restores have lost. A group gets no further gaps once it runs.
@@ -230,6 +231,7 @@ impl TopicContext {
             read_cache: ReadCache::new(usize::MAX),
             in_flight_budget: SharedBudget::of_messages_in_flight(u64::MAX),
             blocked_budget: SharedBudget::of_blocked_bytes(),
+            calls_budget: SharedBudget::of_calls(u64::MAX),
             ids: MessageIds::default(),
             gaps: Vec::new(),
             first_set_up: None,

@@ -312,6 +312,7 @@ impl ClientRequest {
 
 /// What reaches the task of a topic.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "most are publishes, the large one")]
 pub(crate) enum TopicInput {
     /// From a client of this node.
     Client(ClientRequest),

@@ -345,6 +345,12 @@ impl TopicRoles {
         }
     }
 
+    pub(crate) fn set_calls_budget(&mut self, budget: SharedBudget) {
+        if let Some(context) = self.context_mut() {
+            context.calls_budget = budget;
+        }
+    }
+
     /// The topic's group.
     pub(crate) fn set_group(&mut self, group: GroupId) {
         if let Some(context) = self.context_mut() {

@@ -84,6 +84,7 @@ pub(crate) struct TopicTask {
     pub(crate) read_cache: ReadCache,
     pub(crate) in_flight_budget: SharedBudget,
     pub(crate) blocked_budget: SharedBudget,
+    pub(crate) calls_budget: SharedBudget,
     pub(crate) environment: Environment,
     pub(crate) cluster: Arc<dyn Cluster>,
     pub(crate) windows: WindowBudget,
@@ -255,6 +256,7 @@ impl TopicTask {
         roles.set_node_runs(Arc::clone(&self.runs));
         roles.set_delivery_bounds(self.read_cache.clone(), self.in_flight_budget.clone());
         roles.set_blocked_budget(self.blocked_budget.clone());
+        roles.set_calls_budget(self.calls_budget.clone());
         roles
     }
 

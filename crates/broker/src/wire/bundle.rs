@@ -126,6 +126,7 @@ mod tests {
             crc32c: 0,
             attempts_max: None,
             allows_prefetch: false,
+            is_last_attempt: false,
             keys: None,
         };
         let content = FromLeader::Deliver {

@@ -40,6 +40,7 @@ impl Framed<FromLeader> {
                     keys: delivery.keys.as_deref().map(keys_to_wire),
                     crc32c: delivery.crc32c,
                     forbids_prefetch: !delivery.allows_prefetch,
+                    is_last_attempt: delivery.is_last_attempt,
                     attempts_max: delivery.attempts_max.map(|max| max.get().into()),
                 });
                 return frame(self.header, content, std::iter::once(&delivery.body));
@@ -80,6 +81,7 @@ impl FromLeader {
                         .attempts_max
                         .map(|max| Attempts::new(max.try_into().unwrap_or(u16::MAX))),
                     allows_prefetch: !deliver.forbids_prefetch,
+                    is_last_attempt: deliver.is_last_attempt,
                 },
             },
             Content::Emptied(messages::Subscription { subscription }) => Self::Emptied {

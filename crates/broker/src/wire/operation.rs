@@ -91,7 +91,9 @@ fn settlement_to_wire(item: &Settlement) -> messages::Settlement {
     let (outcome, lease, lease_max) = match item.step {
         LeaseStep::Begin { lease, lease_max, .. } => (LeaseOutcome::Returned, Some(lease), Some(lease_max)),
         LeaseStep::Extend(lease) => (LeaseOutcome::Returned, Some(lease), None),
-        LeaseStep::LongDelay { allowed_ms, .. } => (LeaseOutcome::Delayed { delay_ms: allowed_ms }, None, None),
+        LeaseStep::LongDelay {
+            allowed_ms, is_later, ..
+        } => (LeaseOutcome::delayed(allowed_ms, is_later), None, None),
         LeaseStep::End(outcome) => (outcome, None, None),
     };
     let wanted_delay_ms = match item.step {
@@ -152,10 +154,13 @@ pub(super) fn settle_from_wire(settle: messages::Settle) -> Result<Operation, Wi
             },
             [Some(lease), None] => LeaseStep::Extend(lease),
             [None, _] => match (outcome, item.wanted_delay_ms) {
-                (LeaseOutcome::Delayed { delay_ms }, Some(wanted_ms)) => LeaseStep::LongDelay {
-                    allowed_ms: delay_ms,
-                    wanted_ms,
-                },
+                (LeaseOutcome::Delayed { delay_ms } | LeaseOutcome::Later { delay_ms }, Some(wanted_ms)) => {
+                    LeaseStep::LongDelay {
+                        allowed_ms: delay_ms,
+                        wanted_ms,
+                        is_later: matches!(outcome, LeaseOutcome::Later { .. }),
+                    }
+                }
                 _ => LeaseStep::End(outcome),
             },
         };
@@ -612,6 +617,9 @@ fn message_to_wire(message: Message) -> messages::PeekedMessage {
             time: death.time.0,
         }),
         parked: message.parked,
+        waits_for: message.waits_for.map(|cause| cause.to_string()),
+        behind: message.behind.map(|id| id.0),
+        holder: message.holder,
         size: message.size,
         body: message.body.into(),
     }
@@ -641,6 +649,9 @@ fn message_from_wire(message: messages::PeekedMessage) -> Result<Message, WireEr
             time: Timestamp(death.time),
         }),
         parked: message.parked,
+        waits_for: state_from_wire(message.waits_for)?,
+        behind: message.behind.map(Id),
+        holder: message.holder,
         size: message.size,
         body: message.body.into(),
     })

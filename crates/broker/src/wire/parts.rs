@@ -58,6 +58,7 @@ pub(super) const fn event_to_wire(event: &LeaseEvent) -> messages::LeaseEvent {
         LeaseOutcome::Finished | LeaseOutcome::Dropped(_) => (messages::Outcome::Finished, 0),
         LeaseOutcome::Requeued { delay_ms } => (messages::Outcome::Requeued, delay_ms),
         LeaseOutcome::Delayed { delay_ms } => (messages::Outcome::Delayed, delay_ms),
+        LeaseOutcome::Later { delay_ms } => (messages::Outcome::Later, delay_ms),
         LeaseOutcome::Buried => (messages::Outcome::Buried, 0),
         LeaseOutcome::TimedOut => (messages::Outcome::TimedOut, 0),
         LeaseOutcome::Disconnected => (messages::Outcome::Disconnected, 0),
@@ -88,6 +89,9 @@ pub(super) fn event_from_wire(event: messages::LeaseEvent) -> Result<LeaseEvent,
             delay_ms: event.delay_ms,
         },
         Ok(messages::Outcome::Delayed) => LeaseOutcome::Delayed {
+            delay_ms: event.delay_ms,
+        },
+        Ok(messages::Outcome::Later) => LeaseOutcome::Later {
             delay_ms: event.delay_ms,
         },
         Ok(messages::Outcome::Buried) => LeaseOutcome::Buried,
@@ -168,7 +172,8 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
 }
 
 /// Errors that carry nothing, and how they travel.
-const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 27] = [
+const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 28] = [
+    (PublishError::CallForgotten, messages::PublishResult::CallForgotten),
     (PublishError::TooManyGivenUp, messages::PublishResult::TooManyGivenUp),
     (PublishError::Shed, messages::PublishResult::Shed),
     (PublishError::Restoring, messages::PublishResult::Restoring),

@@ -278,8 +278,8 @@ fn forwarded_publish() -> PublishFrame {
         given: nsquorum_protocol::GivenKeys {
             dedup: Some(Box::from(*b"RE-17")),
             order: Some(Box::from(*b"acme")),
-            idempotency_key: None,
             headers: nsquorum_protocol::Headers::new([(&b"type"[..], &b"invoice"[..])]).unwrap(),
+            ..Default::default()
         },
     };
     let forwarded = crate::forwarding_state::forward_requests::Forwarded {
@@ -437,6 +437,7 @@ fn every_from_leader() -> Vec<FromLeader> {
                 body,
                 attempts_max: None,
                 allows_prefetch: false,
+                is_last_attempt: false,
                 keys: None,
             },
         });

@@ -7,8 +7,7 @@ use nsquorum_api::export::PageStart;
 use nsquorum_api::forward::FirstVerdict;
 use nsquorum_api::{Id, Read};
 use nsquorum_links::Frame;
-use nsquorum_protocol::GivenKeys;
-use nsquorum_protocol::Headers;
+use nsquorum_protocol::{Call, GivenKeys, Headers};
 use nsquorum_topic::{ChannelIncarnation, LogTime, NewMessage, RunId, Seq};
 
 use super::head::frame;
@@ -141,7 +140,30 @@ fn publish_to_wire(publish: &PublishFrame) -> messages::Publish {
         order_key: publish.given.order.as_deref().map(Bytes::copy_from_slice),
         header_key: publish.given.idempotency_key.as_deref().map(Bytes::copy_from_slice),
         headers: Bytes::from(&publish.given.headers),
+        call: publish.given.call.map(|call| messages::Call {
+            id_high: (call.id >> 64) as u64,
+            id_low: call.id as u64,
+            repeat_ms: call.repeat_ms,
+        }),
+        each: publish.given.each.iter().map(given_to_wire).collect(),
         forwarded: publish.forwarded.as_deref().map(forwarded_to_wire),
+    }
+}
+
+fn given_to_wire(given: &GivenKeys) -> messages::GivenKeys {
+    messages::GivenKeys {
+        dedup_key: given.dedup.as_deref().map(Bytes::copy_from_slice),
+        order_key: given.order.as_deref().map(Bytes::copy_from_slice),
+        headers: Bytes::from(&given.headers),
+    }
+}
+
+fn given_from_wire(dedup_key: Option<Bytes>, order_key: Option<Bytes>, headers: Bytes) -> GivenKeys {
+    GivenKeys {
+        dedup: dedup_key.as_deref().map(Box::from),
+        order: order_key.as_deref().map(Box::from),
+        headers: Headers::from_encoded(headers),
+        ..GivenKeys::default()
     }
 }
 
@@ -178,12 +200,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
         may_be_next_use: source.may_be_next_use,
         first_verdict: FirstVerdict::of_number(source.first_verdict.into()),
         original: source.original,
-        given: GivenKeys {
-            dedup: source.dedup_key.as_deref().map(Box::from),
-            order: source.order_key.as_deref().map(Box::from),
-            idempotency_key: None,
-            headers: Headers::from_encoded(source.headers),
-        },
+        given: given_from_wire(source.dedup_key, source.order_key, source.headers),
     });
     Ok(Arc::new(Forwarded {
         run: RunId::new(forwarded.run),
@@ -199,6 +216,8 @@ fn publish_from_wire(publish: messages::Publish, bodies: &mut Bytes) -> Result<P
     let forwarded = publish
         .forwarded
         .map(|forwarded| forwarded_from_wire(forwarded, publish.messages.len()));
+    let each = publish.each.into_iter();
+    let each = each.map(|given| given_from_wire(given.dedup_key, given.order_key, given.headers));
     let messages = publish.messages.into_iter().map(|row| {
         Ok(NewMessage {
             body: split_body(bodies, row.body_bytes as usize)?,
@@ -214,10 +233,13 @@ fn publish_from_wire(publish: messages::Publish, bodies: &mut Bytes) -> Result<P
         connection: publish.connection,
         only: publish.only.as_deref().map(channel_name).transpose()?,
         given: GivenKeys {
-            dedup: publish.dedup_key.as_deref().map(Box::from),
-            order: publish.order_key.as_deref().map(Box::from),
             idempotency_key: publish.header_key.as_deref().map(Box::from),
-            headers: Headers::from_encoded(publish.headers),
+            call: publish.call.map(|call| Call {
+                id: u128::from(call.id_high) << 64 | u128::from(call.id_low),
+                repeat_ms: call.repeat_ms,
+            }),
+            each: each.collect(),
+            ..given_from_wire(publish.dedup_key, publish.order_key, publish.headers)
         },
         forwarded: forwarded.transpose()?,
         messages: messages.collect::<Result<_, WireError>>()?,

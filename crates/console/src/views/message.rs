@@ -102,6 +102,8 @@ fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabout
     });
     let parked = place.parked.filter(|parked| *parked > 0);
     let parked = parked.map(|parked| small(format!("{} parked behind it", counted(parked, "message"))).class("block"));
+    let wait = place.waits_for.map(|cause| cause.words(place.behind));
+    let wait = wait.or(place.holder.as_ref().map(|holder| format!("held by {holder}")));
     vec![
         link(
             channel_href("channel", &detail.topic, &place.channel),
@@ -114,7 +116,7 @@ fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabout
             .attempts
             .map(|attempts| text(attempts.to_string()))
             .unwrap_or_default(),
-        wrapped("free", death.unwrap_or_default() + parked),
+        wrapped("free", death.unwrap_or_default() + parked + wait.map(small)),
         actions,
     ]
 }

@@ -1,4 +1,4 @@
-//! The TCP connections of this node, for any node's list of clients.
+//! The TCP connections of this node and the workers of the topics that it leads, for any node's list of clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use nsquorum_api::Timestamp;
 use nsquorum_api::v1::{Client, GetClients, NodeName};
-use nsquorum_broker::{Broker, SubscriptionStats};
+use nsquorum_broker::{Broker, SubscriptionStats, TopicStats};
 use nsquorum_display::shortened;
 use nsquorum_monitor::{ClientRow, ClientSource, fits, limit_of};
 
@@ -22,7 +22,9 @@ pub(super) fn clients(registry: ConnectionRegistry, broker: Broker) -> ClientSou
     Box::new(move |query| {
         let (registry, broker) = (registry.clone(), broker.clone());
         Box::pin(async move {
-            let (views, total) = broker.environment().run_blocking(move || page(&registry, &query)).await;
+            let led = tokio::time::timeout(STATS_WITHIN, broker.led_stats()).await;
+            let paging = move || (page(&registry, &query), workers(&led.unwrap_or_default(), &query));
+            let ((views, total), (mut rows, worker_count)) = broker.environment().run_blocking(paging).await;
             let topics: BTreeSet<_> = views
                 .iter()
                 .filter_map(|view| Some(&view.consumes.as_ref()?.0))
@@ -38,13 +40,12 @@ pub(super) fn clients(registry: ConnectionRegistry, broker: Broker) -> ClientSou
             let consumers: BTreeMap<_, _> = consumers
                 .map(|stats| (stats.client.remote_address.clone(), stats))
                 .collect();
-            (
+            rows.extend(
                 views
                     .iter()
-                    .map(|view| row(view, consumers.get(&view.client.remote_address)))
-                    .collect(),
-                total,
-            )
+                    .map(|view| row(view, consumers.get(&view.client.remote_address))),
+            );
+            (rows, total + worker_count)
         })
     })
 }
@@ -85,6 +86,59 @@ fn page(registry: &ConnectionRegistry, query: &GetClients) -> (Vec<ConnectionVie
     views.sort_by(|one, other| one.client.remote_address.cmp(&other.client.remote_address));
     views.truncate(limit_of(query.limit).unwrap_or(0) + 1);
     (views, total)
+}
+
+/// The same page of the workers, and their number. Their accounts are not known here.
+fn workers(topics: &[TopicStats], query: &GetClients) -> (Vec<ClientRow>, u64) {
+    let is_wanted = |wanted: &Option<String>, name: &str| wanted.as_deref().is_none_or(|wanted| wanted == name);
+    let mut rows = Vec::new();
+    for topic in topics
+        .iter()
+        .filter(|topic| is_wanted(&query.topic, topic.name.as_str()))
+    {
+        for channel in topic
+            .channels
+            .iter()
+            .filter(|channel| is_wanted(&query.channel, channel.name.as_str()))
+        {
+            let workers = channel.clients.iter().filter(|stats| stats.client.is_poll);
+            rows.extend(workers.map(|stats| worker_row(topic.name.as_str(), channel.name.as_str(), stats)));
+        }
+    }
+    rows.retain(|row| query.identity.is_none() && fits(query.q.as_deref(), &row.client.address));
+    let total = rows.len() as u64;
+    rows.retain(|row| Some(&row.client.address) > query.after.as_ref());
+    rows.sort_by(|one, other| one.client.address.cmp(&other.client.address));
+    rows.truncate(limit_of(query.limit).unwrap_or(0) + 1);
+    (rows, total)
+}
+
+fn worker_row(topic: &str, channel: &str, stats: &SubscriptionStats) -> ClientRow {
+    let name = &stats.client.client_id;
+    let client = Client {
+        node: NodeName::default(),
+        // It has no connection, and lists are sorted by this.
+        address: format!("{topic}/{channel}/{name}"),
+        client_id: name.clone(),
+        hostname: name.clone(),
+        user_agent: stats.client.user_agent.clone(),
+        identity: None,
+        tls: false,
+        connected_at: Timestamp(stats.client.connected_at.as_nanos()),
+        topic: Some(topic.to_owned()),
+        channel: Some(channel.to_owned()),
+        ready: Some(stats.ready_count.into()),
+        in_flight: Some(stats.in_flight_count),
+        oldest_held: None,
+        finished: None,
+        requeued: None,
+        published: 0,
+        publishes_to: Vec::new(),
+    };
+    ClientRow {
+        client,
+        subscription: Some(stats.id.0),
+    }
 }
 
 fn row(view: &ConnectionView, stats: Option<&SubscriptionStats>) -> ClientRow {

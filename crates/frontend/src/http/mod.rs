@@ -11,6 +11,7 @@ pub(crate) mod memory;
 mod operator_publish;
 mod poll_ids;
 mod publish;
+mod publish_call;
 mod receipt;
 mod receiving;
 mod routes;
@@ -198,6 +199,11 @@ impl HttpFrontend {
                 .publish_many(request)
                 .await
                 .inspect_err(|error| self.note_malformed(request, error)),
+            Endpoint::Publish => self
+                .publish_call(request)
+                .await
+                .inspect_err(|error| self.note_malformed(request, error))
+                .or_else(|error| self.explain_at_host(error)),
             Endpoint::Forward => Box::pin(self.accept_forwarded(request)).await,
             Endpoint::HostReport => Box::pin(self.take_host_report(request)).await,
             Endpoint::OperatorPub => Box::pin(self.publish_as_operator(request)).await,
@@ -259,7 +265,7 @@ impl HttpFrontend {
     fn is_led_elsewhere(&self, endpoint: Endpoint, topic: Option<&str>) -> bool {
         let is_for_messages = matches!(
             endpoint,
-            Endpoint::Pub | Endpoint::Mpub | Endpoint::Receive | Endpoint::Settle
+            Endpoint::Pub | Endpoint::Mpub | Endpoint::Publish | Endpoint::Receive | Endpoint::Settle
         );
         let topic = topic.filter(|_| is_for_messages).and_then(|topic| topic.parse().ok());
         topic.is_some_and(|topic| self.broker.cluster().is_led_elsewhere(&topic))
@@ -268,7 +274,7 @@ impl HttpFrontend {
     /// A node that lets no client in is not healthy, however well its topics are.
     fn unless_locked_out(&self, health: Health) -> Health {
         if self.config.access.admits_nobody() {
-            Health::NotOk("accounts are required, and the tokens file is missing or has none".into())
+            Health::NotOk("the tokens file is missing or has no account".into())
         } else {
             health
         }

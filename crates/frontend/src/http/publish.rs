@@ -19,12 +19,19 @@ use nsquorum_broker::{
 use nsquorum_environment::run_long;
 use nsquorum_http::{AuditEntry, BodyError, HttpError, Query, Reply, Request, StatusCode, abandoned};
 use nsquorum_protocol::{
-    ChannelName, GivenKeys, Headers, InvalidKeys, MpubBodyError, TopicName, mpub_binary, mpub_count, mpub_text,
+    Call, ChannelName, GivenKeys, Headers, InvalidKeys, MpubBodyError, TopicName, mpub_binary, mpub_count, mpub_text,
 };
 use nsquorum_topic::{KeyError, LogTime, NewMessage};
 
 use super::bodies::ArrivedBody;
 use super::{HttpFrontend, HttpResult, query, refusal};
+
+/// Hashing more takes about a millisecond.
+const HASHED_AT_ONCE_BYTES_MAX: usize = 256 << 10;
+
+fn undelayed(bodies: Vec<Bytes>) -> Vec<(Bytes, u32)> {
+    bodies.into_iter().map(|body| (body, 0)).collect()
+}
 
 impl HttpFrontend {
     pub(super) async fn publish_one(&self, request: &mut Request) -> HttpResult {
@@ -32,7 +39,7 @@ impl HttpFrontend {
         let ArrivedBody { bytes, room } = self.one_body(request).await?;
         let arguments = arguments?;
         let topic = topic_argument(&arguments, "INVALID_TOPIC")?;
-        let keys = match (
+        let mut keys = match (
             GivenKeys::in_query(&arguments),
             request.headers().get(IDEMPOTENCY_KEY_HEADER),
         ) {
@@ -53,8 +60,9 @@ impl HttpFrontend {
             .admit(room, publish_bytes(bytes.len() + keys.headers.bytes_for(1), 1))
             .await;
         let mut headers = confirmation_of(&keys.headers);
+        keys.call = self.call_of(request, &keys, std::slice::from_ref(&bytes));
         let published = self
-            .publish(request, (&topic, None, keys), vec![bytes], admitted, defer_ms)
+            .publish(request, (&topic, None, keys), vec![(bytes, defer_ms)], admitted)
             .await;
         published.map_or_else(publish_error, |receipt| {
             // The cluster gives a forwarded message another id.
@@ -64,11 +72,21 @@ impl HttpFrontend {
                 headers.push((ID_HEADER, id.to_string()));
             }
             if let Receipt::Checked { id, duplicates } = receipt {
-                headers.push((MESSAGE_ID_HEADER, id.to_string()));
+                headers.extend((!self.broker.forwards()).then(|| (MESSAGE_ID_HEADER, id.to_string())));
                 headers.push((DUPLICATE_HEADER, (duplicates > 0).to_string()));
             }
             Ok(ok(headers))
         })
+    }
+
+    /// The call that the header `Idempotency-Key` names, if the cluster can check it.
+    fn call_of(&self, request: &Request, keys: &GivenKeys, bodies: &[Bytes]) -> Option<Call> {
+        let key = GivenKeys::default()
+            .with_idempotency_key(request.headers().get(IDEMPOTENCY_KEY_HEADER)?.as_bytes())
+            .idempotency_key
+            .filter(|_| self.broker.cluster().has_current_level())?;
+        let is_long = bodies.iter().map(Bytes::len).sum::<usize>() > HASHED_AT_ONCE_BYTES_MAX;
+        Some(run_long(is_long, || Call::of_idempotency_key(&key, keys, bodies)))
     }
 
     pub(super) async fn one_body(&self, request: &mut Request) -> Result<ArrivedBody, HttpError> {
@@ -95,7 +113,7 @@ impl HttpFrontend {
             Err(BodyError::TooLong) => return Err(too_big),
             Err(BodyError::Broken) => return Err(HttpError::internal("INTERNAL_ERROR")),
         };
-        let keys = match GivenKeys::in_query(&arguments).and_then(GivenKeys::for_many) {
+        let mut keys = match GivenKeys::in_query(&arguments).and_then(GivenKeys::for_many) {
             Ok(keys) => keys,
             Err(why) => return Ok(self.refuse_keys(request, why)),
         };
@@ -118,16 +136,19 @@ impl HttpFrontend {
             return Ok(Reply::Text("OK".to_owned()));
         }
         let mut headers = confirmation_of(&keys.headers);
-        let published = self.publish(request, (&topic, None, keys), bodies, admitted, 0).await;
+        keys.call = self.call_of(request, &keys, &bodies);
+        if keys.call.is_none() && request.headers().contains_key(IDEMPOTENCY_KEY_HEADER) {
+            headers.push((IGNORED_HEADER, "Idempotency-Key".to_owned()));
+        }
+        let published = self
+            .publish(request, (&topic, None, keys), undelayed(bodies), admitted)
+            .await;
         let receipt = match published {
             Ok(receipt) => receipt,
             Err(error) => return publish_error(error),
         };
         if let Receipt::Checked { duplicates, .. } = receipt {
             headers.push((DUPLICATES_HEADER, duplicates.to_string()));
-        }
-        if request.headers().contains_key(IDEMPOTENCY_KEY_HEADER) {
-            headers.push((IGNORED_HEADER, "Idempotency-Key".to_owned()));
         }
         Ok(ok(headers))
     }
@@ -166,7 +187,7 @@ impl HttpFrontend {
             ..Effect::default()
         });
         let target = (&topic, Some(channel), GivenKeys::default());
-        let published = self.publish(request, target, bodies, admitted, 0).await;
+        let published = self.publish(request, target, undelayed(bodies), admitted).await;
         published.map_or_else(publish_error, |_| Ok(Reply::Text("OK".to_owned())))
     }
 
@@ -238,28 +259,32 @@ impl HttpFrontend {
         let parsed = std::str::from_utf8(text).ok().and_then(|text| text.parse::<i64>().ok());
         let invalid = HttpError::bad_request("INVALID_DEFER");
         let delay_ms = parsed.and_then(|ms| u32::try_from(ms).ok()).ok_or(invalid)?;
+        self.check_delay(delay_ms, topic).await.map(|()| delay_ms)
+    }
+
+    pub(super) async fn check_delay(&self, delay_ms: u32, topic: &TopicName) -> Result<(), HttpError> {
         if u64::from(delay_ms) > self.config.limits.max_req_timeout_ms {
             let max = Box::pin(self.broker.leaders().max_defer(topic))
                 .await
                 .map_err(|_| HttpError::unavailable("TIMED_OUT"))?;
             max.filter(|max| u128::from(delay_ms) <= max.as_millis())
-                .ok_or(invalid)?;
+                .ok_or(HttpError::bad_request("INVALID_DEFER"))?;
         }
-        Ok(delay_ms)
+        Ok(())
     }
 
-    async fn publish(
+    /// Each body comes with its delay in milliseconds.
+    pub(super) async fn publish(
         &self,
         request: &Request,
         (topic, only, keys): (&TopicName, Option<ChannelName>, GivenKeys),
-        bodies: Vec<Bytes>,
+        bodies: Vec<(Bytes, u32)>,
         admitted: Admitted,
-        defer_ms: u32,
     ) -> Result<Receipt, PublishError> {
         let published_at = LogTime::new(self.broker.environment().clock.wall().as_nanos());
         let count = bodies.len() as u64;
-        let bytes: usize = bodies.iter().map(Bytes::len).sum();
-        let message = |body: Bytes| NewMessage {
+        let bytes: usize = bodies.iter().map(|(body, _)| body.len()).sum();
+        let message = |(body, defer_ms): (Bytes, u32)| NewMessage {
             crc32c: crc32c::crc32c(&body),
             body,
             defer_ms,
@@ -310,16 +335,7 @@ impl HttpFrontend {
         let clock = &self.broker.environment().clock;
         let received = clock.now();
         let result = tokio::time::timeout(self.config.publish_timeout, ticket.receipt()).await;
-        let is_repeat = request
-            .headers()
-            .get(nsquorum_api::REPEAT_HEADER)
-            .is_some_and(|value| value == "true");
-        let result = match result.unwrap_or(Err(PublishError::TimedOut)) {
-            // The message in flight is this producer's own, whose answer was lost.
-            Err(PublishError::DuplicateInFlight(id)) if is_repeat => Ok(Receipt::Checked { id, duplicates: 1 }),
-            result => result,
-        };
-        match result {
+        match result.unwrap_or(Err(PublishError::TimedOut)) {
             // Nothing was stored, and nothing has failed.
             Ok(receipt @ (Receipt::OtherNewest(_) | Receipt::InGap(_))) => Ok(receipt),
             Ok(receipt) => {
@@ -390,6 +406,7 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
         PublishError::TooManyDeferred => "TOO_MANY_DEFERRED",
         PublishError::TooManyGivenUp => "TOO_MANY_GIVEN_UP",
         PublishError::DuplicateInFlight(_) => "DUPLICATE_IN_FLIGHT",
+        PublishError::CallForgotten => "CALL_FORGOTTEN",
         PublishError::TimedOut | PublishError::Shed => return Err(HttpError::TIMED_OUT),
         PublishError::Quarantined => "QUARANTINED",
     }))

@@ -39,23 +39,22 @@ struct AskedTime {
 }
 
 impl AskedTime {
-    fn up_to(wanted: Duration, max_ms: u64) -> Self {
+    fn up_to(wanted: Duration, max: Duration) -> Self {
         Self {
             wanted,
-            allowed: wanted.min(Duration::from_millis(max_ms)),
+            allowed: wanted.min(max),
         }
     }
 
-    fn delay_step(self) -> LeaseStep {
+    fn delay_step(self, is_later: bool) -> LeaseStep {
         let ms = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
         if self.wanted == self.allowed {
-            return LeaseStep::End(LeaseOutcome::Delayed {
-                delay_ms: ms(self.allowed),
-            });
+            return LeaseStep::End(LeaseOutcome::delayed(ms(self.allowed), is_later));
         }
         LeaseStep::LongDelay {
             allowed_ms: ms(self.allowed),
             wanted_ms: ms(self.wanted),
+            is_later,
         }
     }
 
@@ -129,11 +128,13 @@ impl HttpFrontend {
             };
             items = self.read_items(serde_json::from_slice(&body).map_err(misplaced)?, &of)?;
         }
-        let [lease, lease_max] =
-            [self.config.limits.msg_timeout_ms, self.config.limits.max_msg_timeout_ms].map(Duration::from_millis);
+        let (lease, lease_max) = (
+            Duration::from_millis(self.config.limits.msg_timeout_ms),
+            self.config.lease_max,
+        );
         if asked.lease > Some(lease_max) {
             return Err(invalid(format!(
-                "lease is at most {lease_max:?}, the node's --max-msg-timeout"
+                "lease is at most {lease_max:?}; the node's --max-msg-timeout changes that"
             )));
         }
         let mut client = self.client_of(request);
@@ -186,6 +187,7 @@ impl HttpFrontend {
                 id,
                 timestamp: Timestamp(delivery.published_at.get()),
                 attempts: delivery.token.attempts.get(),
+                last_attempt: delivery.is_last_attempt,
                 dedup_key: keys.dedup.map(|key| key.to_string()),
                 order_key: keys.order.map(|key| key.to_string()),
                 headers: keys.headers.to_map(),
@@ -237,22 +239,28 @@ impl HttpFrontend {
         let (group, token) = receipts.read(&item.receipt).ok_or_else(unread)?;
         let limits = &self.config.limits;
         let reason = item.reason.as_deref().and_then(short_text);
+        let delay_max = Duration::from_millis(limits.max_req_timeout_ms);
         let mut time = None;
         let step = match (item.action, duration("delay", item.delay)?, lease(item.lease)?, &reason) {
             (SettleAction::Finish, None, None, None) => LeaseStep::End(LeaseOutcome::Finished),
             (SettleAction::Return, None, None, None) => LeaseStep::End(LeaseOutcome::Returned),
             (SettleAction::Retry, None, None, _) => LeaseStep::End(LeaseOutcome::Requeued { delay_ms: 0 }),
-            (SettleAction::Retry, Some(delay), None, _) => time
-                .insert(AskedTime::up_to(delay, limits.max_req_timeout_ms))
-                .delay_step(),
+            (SettleAction::Retry, Some(delay), None, _) => {
+                time.insert(AskedTime::up_to(delay, delay_max)).delay_step(false)
+            }
+            (SettleAction::Later, delay, None, _) if self.broker.cluster().has_current_level() => time
+                .insert(AskedTime::up_to(delay.unwrap_or_default(), delay_max))
+                .delay_step(true),
+            // It costs an attempt here, so a short delay would use them all up.
+            (SettleAction::Later, _, None, _) => LeaseStep::End(LeaseOutcome::Requeued { delay_ms: 0 }),
             (SettleAction::Bury, None, None, _) => LeaseStep::End(LeaseOutcome::Buried),
             (SettleAction::Extend, None, lease, None) => {
                 let lease = lease.unwrap_or(Duration::from_millis(limits.msg_timeout_ms));
-                LeaseStep::Extend(time.insert(AskedTime::up_to(lease, limits.max_msg_timeout_ms)).allowed)
+                LeaseStep::Extend(time.insert(AskedTime::up_to(lease, self.config.lease_max)).allowed)
             }
             _ => {
                 return Err(invalid(
-                    "only retry takes a delay, only extend a lease, and only retry and bury a reason",
+                    "only retry and later take a delay, only extend a lease, and only retry, later and bury a reason",
                 ));
             }
         };

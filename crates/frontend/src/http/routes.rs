@@ -24,6 +24,8 @@ pub(super) enum Endpoint {
     ClusterStatus,
     Pub,
     Mpub,
+    /// A library's call.
+    Publish,
     /// For one channel: nsqd has no such thing.
     ChannelMpub,
     /// The messages of a forwarding node.
@@ -53,7 +55,7 @@ impl Endpoint {
             Self::Metrics | Self::Setting(SettingAction::Show) => Need::AllNames,
             Self::Read(_) => Need::Bodies(names),
             Self::Export => Need::Bodies(names.whole_topic()),
-            Self::Pub | Self::Mpub | Self::Forward => Need::Publish(names.topic),
+            Self::Pub | Self::Mpub | Self::Publish | Self::Forward => Need::Publish(names.topic),
             Self::HostReport => Need::Report,
             Self::Receive | Self::Settle | Self::Failure => Need::Consume(names),
             Self::PreviewKeys => Need::Operate(names.whole_topic()),
@@ -119,7 +121,7 @@ pub(super) fn is_of_nsqd(path: &str) -> bool {
 
 pub(super) static ROUTER: Router<Routed> = Router::new(&ROUTES);
 
-static ROUTES: [Row; 51] = [
+static ROUTES: [Row; 52] = [
     other(Method::GET, "/ping", Endpoint::Ping),
     other(Method::GET, "/ready", Endpoint::Ready),
     other(Method::GET, "/info", Endpoint::Info),
@@ -145,6 +147,7 @@ static ROUTES: [Row; 51] = [
     ),
     other(Method::POST, "/pub", Endpoint::Pub),
     other(Method::POST, "/mpub", Endpoint::Mpub),
+    other(Method::POST, "/publish", Endpoint::Publish),
     other(Method::POST, "/channel/mpub", Endpoint::ChannelMpub),
     other(Method::POST, forward::FORWARD, Endpoint::Forward),
     other(Method::POST, host_report::REPORT, Endpoint::HostReport),

@@ -3,6 +3,7 @@
 
 mod access;
 mod auth;
+mod calls;
 mod consuming;
 mod greedy;
 mod headers;

@@ -272,3 +272,21 @@ async fn a_poll_with_a_refused_item_keeps_no_message() {
     let second = post(&node, RECEIVE, "").await.1;
     assert_eq!(second["messages"][0]["attempts"], 1);
 }
+
+#[tokio::test]
+async fn later_spends_no_attempt_and_the_last_attempt_is_marked() {
+    let node = start().await;
+    post(&node, "/channel/configure?topic=t&channel=c&max_attempts=2", "").await;
+    post(&node, "/pub?topic=t", "a").await;
+    let mut seen = Vec::new();
+    for action in ["later", "retry", "later", "finish"] {
+        let message = post(&node, "/receive?topic=t&channel=c&wait=20s", "").await.1["messages"][0].take();
+        seen.push(json!([message["attempts"], message["last_attempt"]]));
+        let items = json!({"items": [{"receipt": message["receipt"], "action": action}]});
+        assert_eq!(
+            post(&node, "/settle?topic=t&channel=c", &items.to_string()).await.0,
+            200
+        );
+    }
+    assert_eq!(json!(seen), json!([[1, null], [1, null], [2, true], [2, true]]));
+}

@@ -22,7 +22,7 @@ const HASH: &str = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527
 const OPEN: &str = "/ping /ready /info /stats /metrics /cluster/status /topic/settings /config/:opt /debug /lookup \
     /topics /channels /nodes v1/overview v1/problems v1/checks v1/topics v1/channels v1/clients v1/nodes v1/topic \
     v1/channel v1/node v1/hosts v1/history v1/jobs v1/me v1/openapi.json v1/sign-in v1/sign-out";
-const OF_TOPIC: &str = "/pub /mpub /topic/create /topic/delete /topic/empty /topic/pause /topic/unpause \
+const OF_TOPIC: &str = "/pub /mpub /publish /topic/create /topic/delete /topic/empty /topic/pause /topic/unpause \
     /messages/export \
     /topic/configure /topic/tombstone /messages v1/messages v1/message v1/message/body v1/find create_topic \
     pause_topic unpause_topic empty_topic delete_topic configure_topic release_key /topic/release_key /topic/keys \
@@ -67,6 +67,7 @@ async fn reach(node: &mut TestNode, names: &[&str]) -> BTreeSet<String> {
         for (names, more) in names.iter().flat_map(|names| PARAMETERS.map(|more| (names, more))) {
             let path = path.replace(":opt", "log_level");
             let body = match route {
+                "/publish" => "the id of a call\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\x04info",
                 "/receive" => "",
                 "/settle" => r#"{"items":[]}"#,
                 _ => "info",
@@ -206,12 +207,13 @@ async fn node_with_account(rights: &str) -> TestNode {
 #[tokio::test]
 async fn each_right_of_an_account_reaches_only_its_own_routes_and_names() {
     let (publish, consume, read) = (
-        words("/pub /mpub"),
+        words("/pub /mpub /publish"),
         words("/receive /settle /failure"),
         &words(OF_READER) - &words("v1/audit"),
     );
     let changes = |routes: &str| {
-        &(&words(routes) - &read) - &words("/pub /mpub /receive /settle /failure /topic/tombstone /topic/publish")
+        &(&words(routes) - &read)
+            - &words("/pub /mpub /publish /receive /settle /failure /topic/tombstone /topic/publish")
     };
     let (of_channel, of_topic) = (changes(OF_CHANNEL), changes(&format!("{OF_TOPIC} {OF_CHANNEL}")));
     for (right, expected) in [

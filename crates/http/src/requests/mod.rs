@@ -33,7 +33,7 @@ use arrival::{Arrival, Departure};
 /// Further requests that are read while a long poll waits.
 const PIPELINED_BYTES_MAX: usize = 8 << 10;
 /// The headers that hyper or an endpoint looks at.
-const KEPT: [&str; 19] = [
+const KEPT: [&str; 18] = [
     "authorization",
     "connection",
     "content-encoding",
@@ -44,7 +44,6 @@ const KEPT: [&str; 19] = [
     WITNESS_HEADER,
     "origin",
     POLL_HEADER,
-    nsquorum_api::REPEAT_HEADER,
     "sec-fetch-site",
     "transfer-encoding",
     UNANSWERED_HEADER,

@@ -24,7 +24,9 @@ pub(crate) use queues::{of_refusals, of_topic};
 pub(crate) use restores::{drill, lost_topics};
 pub(crate) use set_up::{access_advice, of_set_up};
 pub(crate) use shared_limits::near_limits;
-pub(crate) use slips::{deleted_files, joined_key_rule, refused_accounts, refused_clients, second_cluster};
+pub(crate) use slips::{
+    deleted_files, joined_key_rule, refused_accounts, refused_clients, second_cluster, short_retries,
+};
 pub(crate) use timeouts::{of_timeouts, timeouts_by_topic};
 pub(crate) use upgrade::{add_rollout_advice, held_level};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use nsquorum_api::Severity::Warning;
 use nsquorum_api::{Problem, ProblemCode, Subject};
-use nsquorum_display::visible;
+use nsquorum_display::{duration, visible};
 
 use super::cluster::{Naming, about};
 use super::problem;
@@ -57,6 +57,26 @@ pub(crate) fn joined_key_rule(known: &Known<'_>) -> Option<Problem> {
     let advice = "It is read as one path, so it may find no key. Put a comma between the parts.";
     let found = problem(ProblemCode::JoinedKeyRules, Warning, text, advice);
     Some(about_topic(known.name, found))
+}
+
+/// One for the topic, because a tenant's channels may be hundreds.
+pub(crate) fn short_retries(known: &Known<'_>) -> Option<Problem> {
+    const OUTAGE_SECONDS: u64 = 3600;
+    let channels = known.entry?.row.figures.channels.iter();
+    let (seconds, channel) = channels
+        .filter_map(|channel| Some((channel.attempts_seconds?, &channel.name)))
+        .min()
+        .filter(|(seconds, _)| *seconds < OUTAGE_SECONDS)?;
+    let text = format!(
+        "a worker's outage of {} makes dead letters in {}/{channel}",
+        duration(seconds as f64),
+        known.name
+    );
+    let advice = "Give it max_attempts=30 without retry, or let its handlers put messages back with `Later`.";
+    Some(about_topic(
+        known.name,
+        problem(ProblemCode::ShortRetries, Warning, text, advice),
+    ))
 }
 
 pub(crate) fn deleted_files(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {

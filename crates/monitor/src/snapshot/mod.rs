@@ -26,7 +26,8 @@ use crate::problems::{
     access_advice, add_rollout_advice, blocked_topics, deleted_files, drill, held_level, joined_key_rule, line,
     lost_topics, near_limits, of_cluster, of_drains, of_erasing, of_health, of_hosts, of_refusals, of_replacement,
     of_rival, of_set_up, of_this_host, of_timeouts, of_topic, placement_advice, problem, refused_accounts,
-    refused_clients, second_cluster, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding, weaker_nodes,
+    refused_clients, second_cluster, short_retries, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding,
+    weaker_nodes,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -143,6 +144,7 @@ impl Snapshot {
             topics.push(known.topic(&channels[first..], leader, has_problem));
             of_queues.extend(problems);
             advice.extend(joined_key_rule(&known));
+            advice.extend(short_retries(&known));
             advice.extend(was_forwarding(&known));
         }
         of_queues.sort_by_key(|problem| (problem.since.is_none(), problem.since));

@@ -219,7 +219,8 @@ pub struct ServeArgs {
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse,
         help_heading = heading::MESSAGES)]
     pub msg_timeout: Duration,
-    /// Longest message timeout that a client may ask for; also caps TOUCH.
+    /// Longest message timeout that a client may ask for; also caps TOUCH. Unless this is given, an HTTP lease may
+    /// last 12 hours.
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = duration::parse,
         help_heading = heading::MESSAGES)]
     pub max_msg_timeout: Duration,

@@ -157,7 +157,7 @@ const WATCHED_BY_LABEL: &[(&str, &str, &[&str])] = &[
         "leaving", "weaker",
     ]),
     ("nsquorum_redeliveries_total", "cause", &[
-        "requeue", "timeout", "disconnect", "node_gone", "link_lost", "lost_frame",
+        "requeue", "later", "timeout", "disconnect", "node_gone", "link_lost", "lost_frame",
     ]),
     ("nsquorum_requests_refused_total", "why", &[
         "network", "foreign_page", "foreign_host", "role", "certificate", "auth", "auth_failed", "register",

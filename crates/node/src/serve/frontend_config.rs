@@ -1,6 +1,7 @@
 //! From flags to the settings of the TCP and HTTP servers. It reads the files of TLS.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_environment::Environment;
@@ -57,12 +58,22 @@ pub(super) fn frontend_config(
         topology: args.session.topology(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         publish_timeout: args.publish_timeout,
+        lease_max: lease_max(args),
         drain: nsquorum_frontend::Drain::new(args.consumer_drain),
         broadcast_address: broadcast_address(args),
         hostname: args.node_name.clone().unwrap_or_else(host_name),
         started_at: environment.clock.wall(),
         // Damage on the disk does not heal; another replica, or a backup, has to take over.
         on_corruption: Arc::new(|_| Exit::ImpossibleData.now()),
+    }
+}
+
+/// A worker renews its lease for as long as it lives, so nsqd's 15 minutes would only make a long job run twice.
+fn lease_max(args: &ServeArgs) -> Duration {
+    if args.given.contains("max-msg-timeout") {
+        args.max_msg_timeout
+    } else {
+        Duration::from_hours(12)
     }
 }
 

@@ -55,6 +55,7 @@ pub(super) fn paragraph(detail: &MessageDetail) -> String {
                 reason.unwrap_or_default()
             ));
         }
+        lines.extend(place.waits_for.map(|cause| format!("  {}", cause.words(place.behind))));
         if place.given_up.is_some() {
             lines.push(format!(
                 "  `nsquorum dead redrive {} {} --given-up --id {}` brings it back",

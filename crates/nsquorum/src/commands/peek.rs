@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Write as _};
 
 use clap::Args;
-use nsquorum_api::{Id, Message, Peek, Position, StateFilter};
+use nsquorum_api::{Id, Message, Peek, Position, StateFilter, WaitCause};
 use nsquorum_display::{lossy_text, visible};
 use nsquorum_keys::join_parts;
 use nsquorum_node::process::complaint::complain;
@@ -191,6 +191,16 @@ fn line(message: &Message) -> String {
             .as_ref()
             .map(|failure| format!("reason={:?}", failure.reason)),
     );
+    // Most messages of a backlog wait for a consumer, and a deferred one shows its time.
+    let is_telling = |cause: &WaitCause| !matches!(cause, WaitCause::Consumer | WaitCause::DueTime);
+    words.extend(
+        message
+            .waits_for
+            .filter(is_telling)
+            .map(|cause| format!("waits_for={cause}")),
+    );
+    words.extend(message.behind.map(|id| format!("behind={id}")));
+    words.extend(message.holder.as_ref().map(|name| format!("holder={name:?}")));
     words.extend(message.withdrawn.then(|| "withdrawn=true".to_owned()));
     words.extend(message.key_released.then(|| "key_released=true".to_owned()));
     let text = lossy_text(&message.body);

@@ -35,8 +35,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct TailArgs {
     /// The topic; created if absent.
     topic: TopicName,
-    /// The channel for --requeue, or for --consume, which creates it. Without one, tail takes nothing away: it shows the
-    /// messages published from now on, or peeks while the topic has no channel.
+    /// The channel for --requeue, or for --consume, which creates it. Without one, tail takes nothing away: it shows
+    /// the messages published from now on, or peeks while the topic has no channel.
     #[arg(value_name = "CHANNEL", group = "any_channel")]
     second_argument: Option<ChannelName>,
     /// The channel, named with a flag instead of the second argument.
@@ -182,6 +182,9 @@ fn as_json(delivered: &nsquorum_client::Message) -> anyhow::Result<Vec<u8>> {
         failure: None,
         withdrawn: false,
         given_up: None,
+        waits_for: None,
+        behind: None,
+        holder: None,
         key_released: false,
         size: delivered.body.len() as u64,
         body: delivered.body.to_vec(),

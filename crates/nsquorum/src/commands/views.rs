@@ -224,7 +224,11 @@ pub(super) fn message(detail: &MessageDetail) -> String {
             or_dash(place.attempts),
             or_dash(death.map(|death| time(death.time))),
             or_dash(death.map(|death| &death.cause)),
-            or_dash(death.and_then(|death| death.consumer.as_ref())),
+            or_dash(
+                death
+                    .and_then(|death| death.consumer.as_ref())
+                    .or(place.holder.as_ref()),
+            ),
             or_dash(place.parked),
             or_dash(place.due.map(time)),
             or_dash(

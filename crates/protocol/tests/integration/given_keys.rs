@@ -43,8 +43,7 @@ fn given(dedup: &[u8], order: &[u8]) -> GivenKeys {
     GivenKeys {
         dedup: key(dedup),
         order: key(order),
-        idempotency_key: None,
-        headers: Default::default(),
+        ..GivenKeys::default()
     }
 }
 

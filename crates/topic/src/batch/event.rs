@@ -10,7 +10,9 @@ use crate::keys::key_faults::KeyFault;
 use crate::requests::RequestMark;
 use crate::settings::Setting;
 use crate::settings::set_up::SetUp;
-use crate::{Attempts, ChannelIncarnation, DropCause, LogTime, MedianTime, RunId, Seq, SeqRange, SessionId};
+use crate::{
+    Attempts, ChannelIncarnation, DropCause, LogTime, MedianTime, RunId, Seq, SeqRange, SessionId, StoredCall,
+};
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 
 use super::EVENT_HEADER_BYTES;
@@ -19,7 +21,9 @@ use super::extension::Fields;
 use super::lease_change::LeaseChange;
 use super::ranges::{RANGE_BYTES, read_range, read_ranges, write_ranges};
 use super::retained_message::RetainedMessage;
-use crate::levels::{LEVEL_1, LEVEL_3, LEVEL_8, LEVEL_9, LEVEL_10, LEVEL_11, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16};
+use crate::levels::{
+    LEVEL_1, LEVEL_3, LEVEL_8, LEVEL_9, LEVEL_10, LEVEL_11, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16, LEVEL_17,
+};
 
 /// A change of the topic's state that is not a message.
 ///
@@ -263,6 +267,8 @@ pub enum Event {
         /// What changes.
         change: LeaseChange,
     },
+    /// A producer's call is stored.
+    Call(StoredCall),
 }
 
 /// Where a channel begins after a seek.
@@ -305,15 +311,23 @@ pub enum RequeueCause {
     Disconnect,
     /// The consumer has given it up: it is a dead letter whatever attempts it has left.
     Buried,
+    /// The consumer has put it back, and this delivery does not count as an attempt.
+    Later,
 }
 
 impl RequeueCause {
+    /// Whether it makes a dead letter of a message with so many attempts, on a channel with this `max_attempts`.
+    pub fn kills(self, attempts: Attempts, limit: Option<Attempts>) -> bool {
+        limit.is_some_and(|limit| self == Self::Buried || (attempts >= limit && self != Self::Later))
+    }
+
     pub(crate) const fn number(self) -> u8 {
         match self {
             Self::Requeue => 0,
             Self::Timeout => 1,
             Self::Disconnect => 2,
             Self::Buried => 3,
+            Self::Later => 4,
         }
     }
 
@@ -323,6 +337,7 @@ impl RequeueCause {
             1 => Ok(Self::Timeout),
             2 => Ok(Self::Disconnect),
             3 => Ok(Self::Buried),
+            4 => Ok(Self::Later),
             _ => Err(FormatError::Value { what: "requeue cause" }),
         }
     }
@@ -371,6 +386,7 @@ mod kind {
     pub(super) const SWEEP: u8 = 40;
     pub(super) const FOR_CHANNEL: u8 = 41;
     pub(super) const LEASES: u8 = 42;
+    pub(super) const CALL: u8 = 43;
 }
 
 impl Event {
@@ -378,6 +394,11 @@ impl Event {
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::Configure { changes, .. } => changes.iter().map(Setting::feature_level).fold(LEVEL_8, Ord::max),
+            Self::Call(_)
+            | Self::Requeue {
+                cause: RequeueCause::Later,
+                ..
+            } => LEVEL_17,
             Self::ReleaseKey { force: true, .. } => LEVEL_13,
             Self::ReleaseKey { .. } => LEVEL_11,
             Self::SetUp(set_up) => {
@@ -477,6 +498,7 @@ impl Event {
             Self::Resent { .. } => kind::RESENT,
             Self::ForChannel { .. } => kind::FOR_CHANNEL,
             Self::Leases { .. } => kind::LEASES,
+            Self::Call(_) => kind::CALL,
         }
     }
 
@@ -495,6 +517,7 @@ impl Event {
             | Self::Release { .. } => 8,
             Self::Drop { ranges, .. } => 9 + ranges.len() * RANGE_BYTES,
             Self::KeyFault { .. } => 9,
+            Self::Call(_) => StoredCall::ENCODED_BYTES,
             Self::Resent { .. } => RANGE_BYTES,
             Self::ForChannel { name, .. } => RANGE_BYTES + name.as_str().len(),
             Self::Copies(event) => event.encoded_len(),
@@ -617,6 +640,7 @@ impl Event {
                 out.put_slice(name.as_str().as_bytes());
             }
             Self::Request(mark) => mark.encode(out),
+            Self::Call(call) => call.encode(out),
             Self::Copies(event) => event.write(out),
             Self::Leases { channel, change } => change.write(*channel, out),
             Self::SetUp(set_up) => set_up.encode(out),
@@ -699,6 +723,7 @@ impl Event {
                 },
             },
             kind::FORGET_SESSIONS => Self::ForgetSessions,
+            kind::CALL => Self::Call(StoredCall::decode(content)?),
             kind::SET_CLOCKS => Self::SetClocks {
                 median: MedianTime::new(content.u64("median of the clocks")?),
             },

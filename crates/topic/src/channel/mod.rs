@@ -38,6 +38,8 @@ pub struct Exception {
     pub behind: Seq,
     /// Whether it came back by a timeout or a disconnect, and so may have crashed its consumer.
     pub is_suspect: bool,
+    /// How many of its deliveries were put back, and count as no attempts.
+    pub put_backs: u16,
 }
 
 /// How often clients try a failing message unless they are told otherwise: go-nsq and pynsq finish it, unseen by their
@@ -338,7 +340,7 @@ impl Channel {
     /// Whether the message was given up and redriven, and has not failed since.
     pub fn is_revived(&self, seq: Seq) -> bool {
         self.exception(seq)
-            .is_some_and(|exception| exception.attempts == Attempts::new(0))
+            .is_some_and(|exception| exception.attempts == Attempts::new(0) && exception.put_backs == 0)
     }
 
     /// How many numbers below `end` are unfinished; `end` is normally [`crate::TopicState::readable_end`].
@@ -511,6 +513,7 @@ impl Channel {
             not_before: None,
             behind,
             is_suspect: false,
+            put_backs: 0,
         };
         self.exceptions.extend(numbers.iter().map(|seq| (seq, exception)));
     }
@@ -542,13 +545,21 @@ impl Channel {
         if self.is_finished(seq) {
             return None;
         }
+        let is_put_back = cause == RequeueCause::Later;
+        if is_put_back {
+            exception.attempts = Attempts::new(exception.attempts.get().saturating_sub(1));
+            exception.put_backs = 1;
+        } else {
+            self.milestones.failed_before_limit.remove(seq);
+        }
         if let Some(old) = self.exception(seq) {
             exception.attempts = exception.attempts.max(old.attempts);
+            exception.put_backs = exception.put_backs.saturating_add(old.put_backs);
+            exception.is_suspect |= is_put_back && old.is_suspect;
         }
         self.exceptions.insert(seq, exception);
-        self.milestones.failed_before_limit.remove(seq);
         let counter = match cause {
-            RequeueCause::Requeue | RequeueCause::Buried => &mut self.counters.requeued,
+            RequeueCause::Requeue | RequeueCause::Buried | RequeueCause::Later => &mut self.counters.requeued,
             RequeueCause::Timeout => &mut self.counters.timed_out,
             RequeueCause::Disconnect => &mut self.counters.disconnected,
         };
@@ -613,6 +624,19 @@ impl Channel {
             let (seq, at) = (Seq::new(reader.u64("failure")?), LogTime::new(reader.u64("failure")?));
             let reason = read_reason(reader)?;
             self.failures.insert(seq, Failure { reason, at });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn encode_put_backs(&self, out: &mut Vec<u8>) {
+        for exception in self.exceptions.values() {
+            out.put_u16_le(exception.put_backs);
+        }
+    }
+
+    pub(crate) fn decode_put_backs(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+        for exception in self.exceptions.values_mut() {
+            exception.put_backs = reader.u16("exception")?;
         }
         Ok(())
     }
@@ -694,6 +718,7 @@ impl Channel {
                     not_before: is_set.then_some(time),
                     behind,
                     is_suspect: false,
+                    put_backs: 0,
                 },
             );
         }

@@ -291,9 +291,12 @@ impl ChannelTrace {
     }
 
     fn fail(&mut self, attempt: Attempts, cause: RequeueCause, limit: Option<Attempts>, time: LogTime) {
+        if cause == RequeueCause::Later {
+            return self.note(StepKind::Failed { attempt, cause }, time);
+        }
         let before = self.progress.attempts.unwrap_or_default();
         let attempts = before.max(attempt);
-        let dies = limit.is_some_and(|limit| attempts >= limit || cause == RequeueCause::Buried);
+        let dies = cause.kills(attempts, limit);
         // Under a lowered limit the leader repeats the last requeue, without a delivery.
         if attempt > before || !dies {
             self.note(StepKind::Failed { attempt, cause }, time);

@@ -17,6 +17,19 @@ pub struct RetrySchedule {
 }
 
 impl RetrySchedule {
+    /// For failures over HTTP on a channel without `retry`: work resumes within about an outage's length.
+    pub const OVER_HTTP: Self = Self {
+        seconds: [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 600, 0, 0, 0, 0, 0],
+    };
+
+    /// From the first attempt to the one with this number, if all fail at once.
+    pub fn seconds_until(self, attempt: Attempts) -> u64 {
+        let waits = usize::from(attempt.get().saturating_sub(1));
+        let repeats = waits.saturating_sub(self.steps().count()) as u64;
+        let last = self.steps().last().unwrap_or(0);
+        self.steps().take(waits).map(u64::from).sum::<u64>() + repeats * u64::from(last)
+    }
+
     pub(crate) fn parse(value: &str) -> Option<Self> {
         let mut seconds = [0; STEPS_MAX];
         for (place, step) in value.split(',').map(str::trim).enumerate() {

@@ -259,9 +259,15 @@ impl TopicState {
             self.version = VERSION_LEASES;
             self.queue.channels.change_all(Channel::begin_endings);
         }
-        if level >= LEVEL_17 {
-            self.version = self.version.max(VERSION_ALL_GIVEN_UP);
+        if level >= LEVEL_17 && self.version < VERSION_ALL_GIVEN_UP {
+            self.version = VERSION_ALL_GIVEN_UP;
+            self.calls.note_forgotten(self.last_batch_before_calls());
         }
+    }
+
+    /// Earlier messages were stored without the ids of their calls.
+    fn last_batch_before_calls(&self) -> Option<crate::LogTime> {
+        (self.message_count() > 0).then_some(self.clock.time)
     }
 
     /// The events of a batch count from 1. What belongs to none of them has number 0.
@@ -281,6 +287,7 @@ impl TopicState {
     /// Drops what time and floors have passed.
     fn settle(&mut self) {
         self.requests.expire(self.clock.time);
+        self.calls.expire(self.clock.time);
         let floor = self.log_floor();
         let next_seq = self.next_seq();
         self.queue.channels.trim_endings(floor, next_seq);
@@ -288,6 +295,12 @@ impl TopicState {
         self.copies.deferrals.settle(self.clock.time, floor);
         self.retained.prune(self.stored_floor());
         self.points.prune(self.original_from(), self.next_seq());
+    }
+
+    fn delete_topic(&mut self, step: &mut Step<'_>) {
+        self.copies = Copies::default();
+        self.config.clear_settings();
+        self.queue.delete_topic(step);
     }
 
     fn apply_event(&mut self, event: Event, header: &BatchHeader, step: &mut Step<'_>) {
@@ -301,11 +314,7 @@ impl TopicState {
             Event::PauseTopic => self.queue.pause_topic(step),
             Event::UnpauseTopic => self.queue.unpause_topic(step),
             Event::EmptyTopic => self.queue.empty_topic(step),
-            Event::DeleteTopic => {
-                self.copies = Copies::default();
-                self.config.clear_settings();
-                self.queue.delete_topic(step);
-            }
+            Event::DeleteTopic => self.delete_topic(step),
             Event::EndSession { last } => self.sessions.end(last),
             Event::ForgetSessions => {
                 self.sessions = Sessions::default();
@@ -319,8 +328,8 @@ impl TopicState {
             Event::Retain { range, messages } => self.retain(range, &messages, step),
             Event::Finish { channel, ranges } => {
                 self.queue.note_given_up(channel, &ranges, step);
-                self.queue
-                    .finish(channel, ranges, Ending::of_fin(header.feature_level), step);
+                let ending = Ending::of_fin(header.feature_level);
+                self.queue.finish(channel, ranges, ending, step);
             }
             Event::Drop { channel, cause, ranges } => self.queue.drop_messages(channel, cause, ranges, step),
             Event::ForChannel { range, name } => self.queue.drop_on_others(range, &name, step),
@@ -338,6 +347,7 @@ impl TopicState {
             } => self
                 .queue
                 .requeue((channel, seq), attempts, not_before, (cause, consumer), step),
+            Event::Call(call) => self.calls.record(call, step.time),
             Event::Request(_) => step.version = step.version.max(VERSION_REQUESTS),
             Event::Withdraw { channel, ranges } => self.queue.withdraw(channel, &ranges, step),
             Event::NoteFailure { channel, seq, reason } => self.queue.note_failure(channel, seq, reason, step),

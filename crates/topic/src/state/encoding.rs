@@ -38,7 +38,8 @@
 //!      the last sweep (`sweep`)
 //!      version 11: all of version 10, leases and endings behind each channel (`leases`, `endings`), and a reason
 //!      behind each given-up message
-//!      version 12: all of version 11, and behind the given-up messages the numbers of all of them
+//!      version 12: all of version 11, and behind the given-up messages the numbers of all of them; behind each
+//!      channel a u16 for each exception, how often it was put back; and at the end the ids of calls (`calls`)
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -80,8 +81,8 @@ use crate::session::Sessions;
 use crate::time::deferral::Deferrals;
 use crate::time::past_clocks::PastClocks;
 use crate::{
-    Copies, FormatError, GivenUp, LeaderStart, LogClock, LogTime, MedianTime, Requests, Seq, Setting, Settings, Sweep,
-    TermStarts, TopicState,
+    Calls, Copies, FormatError, GivenUp, LeaderStart, LogClock, LogTime, MedianTime, Requests, Seq, Setting, Settings,
+    Sweep, TermStarts, TopicState,
 };
 
 const MAGIC: u32 = u32::from_le_bytes(*b"NSQt");
@@ -181,6 +182,9 @@ impl TopicState {
             self.copies.encode_additions(&mut out);
             self.forwarded.encode_uses(&mut out);
             self.sweep.encode(&mut out);
+        }
+        if version >= VERSION_ALL_GIVEN_UP {
+            self.calls.encode(&mut out);
         }
         out
     }
@@ -294,6 +298,9 @@ impl TopicState {
             state.copies.decode_additions(reader)?;
             state.forwarded.decode_uses(reader)?;
             state.sweep = Sweep::decode(reader)?;
+        }
+        if version >= VERSION_ALL_GIVEN_UP {
+            state.calls = Calls::decode(reader)?;
         }
         Ok((Layout { version, last_term }, state))
     }

@@ -96,6 +96,7 @@ impl TopicState {
             | Event::Release { .. }
             | Event::OpenChannel { .. }
             | Event::KeyFault { .. }
+            | Event::Call(_)
             | Event::BeginRun { .. }
             | Event::Copies(_)
             | Event::Resent { .. }

@@ -32,8 +32,8 @@ use crate::log::retained::Retained;
 use crate::session::Sessions;
 use crate::time::past_clocks::PastClocks;
 use crate::{
-    Channel, ChannelIncarnation, Copies, DeadLetters, Digest, GivenUp, LeaderStart, LogClock, LogTime, Requests, Seq,
-    Settings, Sweep, TermStarts,
+    Calls, Channel, ChannelIncarnation, Copies, DeadLetters, Digest, GivenUp, LeaderStart, LogClock, LogTime, Requests,
+    Seq, Settings, Sweep, TermStarts,
 };
 use versions::{VERSION_EMPTY, VERSION_HISTORIES, VERSION_SETTINGS, VERSION_WITNESSES};
 
@@ -57,6 +57,7 @@ pub struct TopicState {
     resent_end: Seq,
     sweep: Sweep,
     requests: Requests,
+    calls: Calls,
     /// Empty before version 9.
     term_starts: TermStarts,
     copies: Copies,
@@ -97,6 +98,7 @@ impl TopicState {
             resent_end: Seq::default(),
             sweep: Sweep::default(),
             requests: Requests::default(),
+            calls: Calls::default(),
             term_starts: TermStarts::default(),
             copies: Copies::default(),
             past_clocks: PastClocks::default(),

@@ -4,7 +4,7 @@ use crate::{Sweep, TopicState, Usage};
 
 const FIXED: u64 = 176;
 const CHANNEL: u64 = 160;
-const EXCEPTION: u64 = 27;
+const EXCEPTION: u64 = 29;
 /// A range of its own for every number is the worst case below the switch to bitmaps.
 const SESSION_NUMBER: u64 = 4;
 const DEFERRED: u64 = 16;
@@ -12,6 +12,11 @@ const POINT: u64 = 24;
 const SESSION: u64 = 28;
 
 impl TopicState {
+    /// The producers' calls that were stored lately.
+    pub const fn calls(&self) -> &crate::Calls {
+        &self.calls
+    }
+
     /// What the state holds, for the limits that turn into back-pressure.
     pub fn usage(&self) -> Usage {
         let totals = self.queue.channels.totals();
@@ -33,6 +38,7 @@ impl TopicState {
                 + self.settings_bytes()
                 + self.term_starts.encoded_bytes()
                 + self.copies.encoded_bytes_max()
+                + self.calls.encoded_bytes()
                 + self.history_bytes(),
         }
     }

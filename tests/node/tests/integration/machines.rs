@@ -320,7 +320,11 @@ async fn a_script_on_a_terminal_removes_a_node_which_the_check_then_refuses() {
             .contains("lost")
     );
 
-    for words in ["topic replicas orders 1", "node drain second", "node remove second"] {
+    for words in [
+        "topic replicas orders 1 --yes",
+        "node drain second --yes",
+        "node remove second --yes",
+    ] {
         // `script` gives the command a terminal, on which a question would read the end of input and fail.
         let mut script = Command::new("script");
         script.args([

@@ -59,8 +59,7 @@ impl Invoice {
         GivenKeys {
             dedup: given(setup.dedup_key, Some(self.number)),
             order: given(setup.order_key, self.customer),
-            idempotency_key: None,
-            headers: Default::default(),
+            ..GivenKeys::default()
         }
     }
 

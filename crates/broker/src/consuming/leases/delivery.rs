@@ -38,6 +38,8 @@ pub struct Delivery {
     /// Whether it has come from a leader on another node, which answers a
     /// [`round_trip`](crate::SubscriptionHandle::round_trip), and its channel has no limits.
     pub allows_prefetch: bool,
+    /// Whether a failure would make it a dead letter.
+    pub is_last_attempt: bool,
 }
 
 /// What a delivery costs in memory beside its body.
@@ -71,6 +73,11 @@ pub enum LeaseOutcome {
     /// A requeue whose delay the retry schedule does not replace.
     Delayed {
         /// Milliseconds until it may be delivered again.
+        delay_ms: u32,
+    },
+    /// A requeue that costs no attempt.
+    Later {
+        /// Milliseconds that it waits at least.
         delay_ms: u32,
     },
     /// The consumer has made it a dead letter.

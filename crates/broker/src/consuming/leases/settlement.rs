@@ -40,9 +40,22 @@ pub enum LeaseStep {
         allowed_ms: u32,
         /// What the consumer has asked for.
         wanted_ms: u32,
+        /// Whether it costs no attempt.
+        is_later: bool,
     },
     /// The lease ends so.
     End(LeaseOutcome),
+}
+
+impl LeaseOutcome {
+    /// A requeue whose delay the consumer has written.
+    pub const fn delayed(delay_ms: u32, is_later: bool) -> Self {
+        if is_later {
+            Self::Later { delay_ms }
+        } else {
+            Self::Delayed { delay_ms }
+        }
+    }
 }
 
 /// What came of a [`Settlement`].

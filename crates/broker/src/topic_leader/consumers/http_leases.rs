@@ -135,7 +135,9 @@ impl Consumers {
                     return Err(ErrorCode::InvalidRequest.because("bury needs max_attempts on the channel"));
                 }
                 // Only this leader would know of it, and `done` says that it is on disk.
-                LeaseStep::End(LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. })
+                LeaseStep::End(
+                    LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. } | LeaseOutcome::Later { .. },
+                )
                 | LeaseStep::LongDelay { .. }
                     if !has_room && channel.exception(item.token.seq).is_none() =>
                 {
@@ -240,12 +242,23 @@ fn take_step(
             lease_event(&event, dispatcher, shared, now);
             Some(Settled::DONE)
         }
-        LeaseStep::LongDelay { allowed_ms, wanted_ms } => {
+        LeaseStep::LongDelay {
+            allowed_ms,
+            wanted_ms,
+            is_later,
+        } => {
             let of_schedule = channel.rules().retry.map(|schedule| schedule.longest());
             let of_settings = of_schedule.max(state.settings().max_defer()).unwrap_or_default();
             let of_settings_ms = u32::try_from(of_settings.as_millis()).unwrap_or(u32::MAX);
             let delay_ms = wanted_ms.min(allowed_ms.max(of_settings_ms));
-            give_back(item, held, LeaseOutcome::Delayed { delay_ms }, dispatcher, shared, now)?;
+            give_back(
+                item,
+                held,
+                LeaseOutcome::delayed(delay_ms, is_later),
+                dispatcher,
+                shared,
+                now,
+            )?;
             Some(Settled::granting(Duration::from_millis(delay_ms.into())))
         }
         LeaseStep::End(outcome) => give_back(item, held, outcome, dispatcher, shared, now),

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{Channel, Event, LeaseChange, LogTime, RequeueCause, TopicState};
+use nsquorum_ids::FeatureLevel;
+use nsquorum_topic::{Attempts, Channel, Event, LeaseChange, LogTime, RequeueCause, RetrySchedule, TopicState};
 
 use super::finishing::{FinishVerdict, decide_finish, drop_cause};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
@@ -13,6 +14,8 @@ use crate::topic_leader::pipeline::{EventsMark, FinishKind, Mark};
 use crate::topic_leader::shared::Shared;
 use crate::topic_shared::topic_context::TopicContext;
 use crate::wire::FromLeader;
+
+const PUT_BACK_SECONDS_MAX: u32 = 600;
 
 /// Takes what has become of deliveries. A consumer that has room by that gets its next message at once.
 pub(in crate::topic_leader) fn lease_events(
@@ -43,14 +46,16 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     if held.is_some_and(|held| held.is_doubtful) && !event.outcome.is_final() {
         event.outcome = LeaseOutcome::Returned;
     }
+    // The worker's node has seen the level rise before this one.
+    if matches!(event.outcome, LeaseOutcome::Later { .. }) && shared.context.feature_level < FeatureLevel::CURRENT {
+        event.outcome = LeaseOutcome::Requeued { delay_ms: 0 };
+    }
     let holder = match event.outcome {
         LeaseOutcome::Finished | LeaseOutcome::Dropped(_) | LeaseOutcome::Returned => Box::default(),
         _ => served.holder_name(token.seq).into(),
     };
-    let is_logged = served
-        .polled
-        .holding(token.seq)
-        .is_some_and(|holding| holding.is_logged);
+    let holding = served.polled.holding(token.seq);
+    let (is_over_http, is_logged) = (holding.is_some(), holding.is_some_and(|holding| holding.is_logged));
     let finish = topic
         .state
         .channel(token.channel)
@@ -86,6 +91,7 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         LeaseOutcome::Requeued { delay_ms } | LeaseOutcome::Delayed { delay_ms } => {
             (RequeueCause::Requeue, "requeue", delay_ms)
         }
+        LeaseOutcome::Later { delay_ms } => (RequeueCause::Later, "later", delay_ms),
         LeaseOutcome::Buried => (RequeueCause::Buried, "requeue", 0),
         LeaseOutcome::TimedOut => (RequeueCause::Timeout, "timeout", 0),
         LeaseOutcome::Disconnected => (RequeueCause::Disconnect, "disconnect", 0),
@@ -97,19 +103,34 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         }
     };
     count_redeliveries(label, 1);
-    let schedule = topic
-        .state
-        .channel(token.channel)
-        .and_then(|channel| channel.rules().retry);
-    let has_own_delay = matches!(event.outcome, LeaseOutcome::Delayed { .. });
-    let schedule = if has_own_delay { None } else { schedule };
-    // Fibonacci hashing spreads neighbouring deliveries, and repeats from a seed.
-    let jitter = (token.delivery.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32;
-    let delay_ms = schedule.map_or(delay_ms, |schedule| schedule.delay_ms(token.attempts, jitter));
+    let channel = topic.state.channel(token.channel);
+    let delay_ms = channel.map_or(delay_ms, |channel| wait_ms(&event, delay_ms, is_over_http, channel));
     let not_before = (delay_ms > 0).then(|| clock.plus_ms(delay_ms));
     let is_recorded = requeue(&token, holder, not_before, cause, dispatcher, shared);
     if is_logged && !is_recorded {
         end_logged_lease(&token, shared);
+    }
+}
+
+/// How long a message waits that comes back. Its consumer has asked for `delay_ms`.
+fn wait_ms(event: &LeaseEvent, delay_ms: u32, is_over_http: bool, channel: &Channel) -> u32 {
+    let token = event.token;
+    match event.outcome {
+        LeaseOutcome::Delayed { .. } => delay_ms,
+        // It costs no attempt, so only the growing wait keeps it from circling fast for ever.
+        LeaseOutcome::Later { .. } => {
+            let earlier = channel.exception(token.seq).map_or(0, |exception| exception.put_backs);
+            delay_ms.max((u32::from(earlier) + 1).min(PUT_BACK_SECONDS_MAX) * 1000)
+        }
+        _ => {
+            // Fibonacci hashing spreads neighbouring deliveries, and repeats from a seed.
+            let jitter = (token.delivery.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32;
+            let schedule = channel
+                .rules()
+                .retry
+                .or(is_over_http.then_some(RetrySchedule::OVER_HTTP));
+            schedule.map_or(delay_ms, |schedule| schedule.delay_ms(token.attempts, jitter))
+        }
     }
 }
 
@@ -171,7 +192,7 @@ fn requeue(
     let is_remembered = channel.is_some_and(|channel| channel.exception(token.seq).is_some());
     let has_room = has_room_for_requeue(state, shared.context);
     let limit = channel.and_then(|channel| channel.rules().max_attempts);
-    let is_last = limit.is_some_and(|limit| token.attempts >= limit || cause == RequeueCause::Buried);
+    let is_last = cause.kills(token.attempts, limit);
     let is_view = channel.and_then(Channel::as_view).is_some();
     if !is_view && (is_remembered || has_room || is_last) {
         shared.pipeline.requeue(Event::Requeue {
@@ -186,7 +207,8 @@ fn requeue(
     }
     if let Some(served) = channels.get_mut(token.channel) {
         metrics::counter!("nsquorum_requeues_unrecorded_total").increment(u64::from(!is_view));
-        served.queue.remember(token.seq, token.attempts, not_before);
+        let spent = token.attempts.get() - u16::from(cause == RequeueCause::Later);
+        served.queue.remember(token.seq, Attempts::new(spent), not_before);
         channels.renew_alarm(token.channel);
     }
     false

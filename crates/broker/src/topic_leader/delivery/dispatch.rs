@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use nsquorum_environment::Monotonic;
+use nsquorum_environment::{Monotonic, WallTime};
 use nsquorum_ids::NodeId;
 use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, Event, Keys, MessageView, RequeueCause, Seq, TopicState};
 
@@ -33,6 +33,15 @@ impl Dispatcher {
         shared: &mut Shared<'_>,
     ) {
         let wants_messages = consumer.ready() > 0;
+        let client = &consumer.options.client;
+        if let Some(served) = self.channels.get_mut(channel).filter(|_| client.is_poll) {
+            let now = shared.topic.stepped_at;
+            let wall = shared.topic.state.wall_time_at(shared.topic.clock(now));
+            let until = served
+                .pollers
+                .note(client.name(), now, WallTime::from_nanos(wall.get()));
+            self.pollers_expire_at.get_or_insert(until);
+        }
         self.channels.attach(channel, id, consumer);
         if wants_messages {
             self.dispatch(channel, shared);
@@ -341,6 +350,7 @@ fn hand_out(
         body: message.body,
         crc32c: message.crc32c,
         attempts_max: shown_attempts_max(channel),
+        is_last_attempt: rules.max_attempts.is_some_and(|limit| token.attempts >= limit),
         allows_prefetch: consumer.id.node.is_some() && rules.rate.is_none() && rules.max_in_flight.is_none(),
     };
     let (weight_bytes, subscription) = (delivery.weight_bytes(), consumer.id.subscription);

@@ -61,6 +61,8 @@ pub(super) struct Dispatcher {
     held_back: BTreeSet<ChannelIncarnation>,
     /// When those channels try again.
     budget_recheck_at: Option<Monotonic>,
+    /// When a worker may have been silent for too long to count as a consumer.
+    pollers_expire_at: Option<Monotonic>,
 }
 
 impl Dispatcher {
@@ -76,6 +78,7 @@ impl Dispatcher {
             is_short_of_room: false,
             held_back: BTreeSet::new(),
             budget_recheck_at: None,
+            pollers_expire_at: None,
         }
     }
 
@@ -174,6 +177,10 @@ impl Dispatcher {
     /// Delivers what has become due, or was postponed.
     pub(super) fn step(&mut self, shared: &mut Shared<'_>, now: Monotonic) {
         self.release_due(shared, now);
+        if self.pollers_expire_at.is_some_and(|at| at <= now) {
+            let channels = self.channels.iter_mut();
+            self.pollers_expire_at = channels.filter_map(|(_, served)| served.pollers.expire(now)).min();
+        }
         if self.budget_recheck_at.take_if(|at| *at <= now).is_some() {
             self.postponed.append(&mut self.held_back);
         }
@@ -218,6 +225,9 @@ impl Dispatcher {
     pub(super) fn wake_at(&self, topic: &ServedTopic) -> Option<Monotonic> {
         let due = self.next_due().map(|due| topic.when(due));
         let claims = self.awaited.as_ref().map(|awaited| awaited.until);
-        [due, claims, self.budget_recheck_at].into_iter().flatten().min()
+        [due, claims, self.budget_recheck_at, self.pollers_expire_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }

@@ -285,6 +285,7 @@ impl TopicLeader {
         shared.outputs.send_replies(&shared.context.nodes);
         self.outbox.step(shared, now);
         self.publishing.shed_overdue(shared, now);
+        self.publishing.expire_calls(shared, now);
         if !self.publishing.is_asking_for_channels() {
             self.publishing.refuse_if_disk_is_full(shared);
             dispatcher.hurry_blocking_finishes(shared.pipeline);
@@ -357,6 +358,7 @@ impl TopicLeader {
             self.outbox.wake_at(),
             proposal,
             self.publishing.sheds_at(pipeline),
+            self.publishing.calls_expire_at(topic),
             pipeline.is_held().then(|| topic.stepped_at + HOLD_RECHECK),
             (!self.common.context.is_confirmed).then(|| topic.stepped_at + CONFIRMATION_RECHECK),
         ];

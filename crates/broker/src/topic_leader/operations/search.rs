@@ -3,6 +3,7 @@
 
 use nsquorum_api::{
     Death, Error, ErrorCode, FailureReason, Id, Message, MessageState, Peek, Position, StateFilter, Timestamp,
+    WaitCause,
 };
 use nsquorum_environment::Monotonic;
 use nsquorum_storage::{KeyRow, StorageError};
@@ -11,7 +12,7 @@ use nsquorum_topic::{Channel, ChannelIncarnation, LogTime, MessageIds, MessageVi
 use super::step::Next;
 use crate::administration::message_history::{outcome_of, requeue_word};
 use crate::administration::refusals::no_channel;
-use crate::topic_leader::delivery::Dispatcher;
+use crate::topic_leader::delivery::{Dispatcher, ServedChannel};
 use crate::topic_leader::reads::{FetchResult, Fetcher, ReaderJob};
 use crate::topic_leader::served_topic::ServedTopic;
 
@@ -312,9 +313,11 @@ impl Search {
 fn text_bytes_max(message: &Message) -> usize {
     let consumer = message.death.iter().flat_map(|death| &death.consumer);
     let texts = message.dedup_key.iter().chain(&message.order_key).chain(consumer);
-    let texts = texts.chain(message.failure.iter().map(|failure| &failure.reason));
+    let texts = texts
+        .chain(&message.holder)
+        .chain(message.failure.iter().map(|failure| &failure.reason));
     let texts = texts.chain(message.headers.keys()).chain(message.headers.values());
-    580 + 6 * message.headers.len() + message.body.len() * 4 / 3 + texts.map(|text| 6 * text.len()).sum::<usize>()
+    660 + 6 * message.headers.len() + message.body.len() * 4 / 3 + texts.map(|text| 6 * text.len()).sum::<usize>()
 }
 
 fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, dispatcher: &Dispatcher, now: Monotonic) -> MessageState {
@@ -334,6 +337,21 @@ fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, dispatcher: &Dispa
         MessageState::Deferred
     } else {
         MessageState::Waiting
+    }
+}
+
+/// Of a message that is due, and the first of its key.
+fn wait_cause(seq: Seq, channel: &Channel, served: &ServedChannel, topic: &ServedTopic) -> WaitCause {
+    let rules = channel.rules();
+    let is_at_limit = rules
+        .max_in_flight
+        .is_some_and(|max| served.in_flight.len() as u64 >= max.into());
+    if channel.is_paused() || seq >= topic.state.readable_end() {
+        WaitCause::Pause
+    } else if is_at_limit || rules.rate.and(served.pace.resumes_at).is_some() {
+        WaitCause::Limit
+    } else {
+        WaitCause::Consumer
     }
 }
 
@@ -377,7 +395,22 @@ fn shown(
     // The state forgets a time that has come. A delay begins when the message leaves the topic.
     let was_deferred = message.defer_ms > 0 && seq < topic.state.readable_end();
     let due = due.or(was_deferred.then(|| message.published_at.plus_ms(message.defer_ms)));
+    let served = channel.and_then(|channel| dispatcher.channels().get(channel.incarnation()));
+    let behind = served
+        .filter(|_| state == Some(MessageState::Waiting))
+        .and_then(|served| served.queue.first_of(topic.state.order_key_of(message).as_ref()))
+        .filter(|first| *first < seq);
+    let waits_for = channel.zip(served).and_then(|(channel, served)| match state? {
+        MessageState::Deferred => Some(WaitCause::DueTime),
+        MessageState::Waiting if behind.is_some() => Some(WaitCause::Key),
+        MessageState::Waiting => Some(wait_cause(seq, channel, served, topic)),
+        MessageState::InFlight | MessageState::Dead | MessageState::Finished => None,
+    });
+    let holder = served.map(|served| served.holder_name(seq).to_owned());
     Message {
+        waits_for,
+        behind: behind.map(|first| Id(ids.of(first))),
+        holder: holder.filter(|name| !name.is_empty()),
         id: Id(ids.of(seq)),
         timestamp: Timestamp(message.published_at.get()),
         dedup_key: message.keys.dedup.as_ref().map(ToString::to_string),

@@ -36,7 +36,7 @@ impl Verdict {
         }
     }
 
-    pub(super) fn stored_count(&self) -> usize {
+    pub(in crate::topic_leader) fn stored_count(&self) -> usize {
         self.keys.iter().flatten().count()
     }
 }
@@ -46,6 +46,7 @@ pub(in crate::topic_leader) type CommandResult = Result<Option<Decision>, Error>
 
 /// A change that has to be answered.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "most are publishes, the large one")]
 pub(in crate::topic_leader) enum Request {
     Publish {
         publish: Publish,
@@ -194,13 +195,13 @@ impl BatchContent {
                 cause,
                 ..
             } => {
+                let delay_ms = not_before.map_or(0, |not_before| {
+                    let delay_ms = not_before.get().saturating_sub(now.get()).div_ceil(1_000_000);
+                    u32::try_from(delay_ms).unwrap_or(u32::MAX)
+                });
                 let outcome = match cause {
-                    RequeueCause::Requeue => LeaseOutcome::Requeued {
-                        delay_ms: not_before.map_or(0, |not_before| {
-                            let delay_ms = not_before.get().saturating_sub(now.get()).div_ceil(1_000_000);
-                            u32::try_from(delay_ms).unwrap_or(u32::MAX)
-                        }),
-                    },
+                    RequeueCause::Requeue => LeaseOutcome::Requeued { delay_ms },
+                    RequeueCause::Later => LeaseOutcome::Later { delay_ms },
                     RequeueCause::Buried => LeaseOutcome::Buried,
                     RequeueCause::Timeout => LeaseOutcome::TimedOut,
                     RequeueCause::Disconnect => LeaseOutcome::Disconnected,

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::{SpaceState, StorageError};
 
@@ -35,7 +36,11 @@ impl Publishing {
         // A forwarding node cannot know whether the cluster takes the header as a key.
         let keeps_idempotency_key = publish.forwarding.is_some() && publish.given.idempotency_key.is_some();
         let has_keys = settings.has_key_rule() || publish.given.has_parameter() || keeps_idempotency_key;
-        let needs_verdict = has_limits || has_keys || publish.forwarded().is_some() || publish.has_headers();
+        let needs_verdict = has_limits
+            || has_keys
+            || publish.forwarded().is_some()
+            || publish.has_headers()
+            || publish.given.call.is_some();
         match publish_refusal(&publish, shared) {
             None if needs_verdict => shared.pipeline.publish_after_verdict(publish),
             None => shared.pipeline.publish(publish),
@@ -46,7 +51,8 @@ impl Publishing {
                 | PublishError::BehindRefusal
                 | PublishError::Restoring
                 | PublishError::Stopped
-                | PublishError::RunBusy),
+                | PublishError::RunBusy
+                | PublishError::TimedOut),
             ) => answer_publish(publish, Err(why), shared),
             Some(why) => shared.pipeline.refuse(publish, why),
         }
@@ -80,6 +86,7 @@ impl Publishing {
             ids: &shared.context.ids,
             gaps: &shared.context.gaps,
             age,
+            clock,
             now: state.wall_time_at(clock),
             room_bytes: state.settings().max_bytes().map_or(u64::MAX, room),
         };
@@ -135,6 +142,10 @@ fn publish_refusal(publish: &Publish, shared: &Shared<'_>) -> Option<PublishErro
         .is_some_and(|forwarded| shared.pipeline.has_run(forwarded.run))
     {
         return Some(PublishError::RunBusy);
+    }
+    // The producer's node has seen the level rise before this one.
+    if publish.given.call.is_some() && shared.context.feature_level < FeatureLevel::CURRENT {
+        return Some(PublishError::TimedOut);
     }
     if shared.context.is_stopped {
         return Some(PublishError::Stopped);

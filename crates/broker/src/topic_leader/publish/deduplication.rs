@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use nsquorum_topic::{Seq, SessionVerdict, TopicState};
 
+use super::admitted_calls::{AdmittedCalls, call_of};
 use super::admitted_keys::AdmittedKeys;
 use super::verdict_draft::{Observations, PublishInputs, VerdictDraft};
 use crate::publishing::publish::{PublishError, Receipt};
@@ -38,6 +39,7 @@ enum Job {
 pub(super) struct Deduplication {
     /// Keys that were admitted, and not yet applied when the last lookup began.
     admitted: AdmittedKeys,
+    pub(super) calls: AdmittedCalls,
     job: Job,
     last_batch: LastBatch,
     pub(in crate::topic_leader) observations: Observations,
@@ -67,13 +69,14 @@ impl Deduplication {
             return None;
         }
         self.admitted.forget_below(state.next_seq());
+        self.calls.forget_below(state.next_seq());
         let bytes_max = pipeline.room_for_verdicts()?.min(LOOKUP_BYTES_MAX);
         let mut publishes = Vec::new();
         let mut bytes = 0;
         let mut count = 0;
         for publish in pipeline.awaiting_verdicts() {
             bytes += publish.messages.iter().map(|message| message.body.len()).sum::<usize>();
-            bytes += publish.given.headers.bytes_for(publish.messages.len());
+            bytes += publish.given.header_bytes(publish.messages.len());
             count += publish.messages.len();
             publishes.push(PublishToLookUp {
                 messages: publish.messages.clone(),
@@ -117,6 +120,7 @@ impl Deduplication {
             self.job = Job::Obsolete;
         }
         self.admitted.forget_from(admitted_end);
+        self.calls.forget_from(admitted_end);
     }
 
     /// Decides on the first publish that waits in the pipeline.
@@ -152,6 +156,10 @@ impl Deduplication {
         begin: Seq,
         known: &mut PublishInputs<'_>,
     ) -> Result<Verdict, Arc<ReadError>> {
+        let call = call_of(publish, known);
+        if let Some(verdict) = call.and_then(|call| self.calls.verdict_on_repeat(call, publish, known)) {
+            return Ok(verdict);
+        }
         let mut draft = VerdictDraft::new(known, &self.admitted, begin, self.observations);
         let result = match publish.forwarded() {
             Some(forwarded) => draft.decide_forwarded(&publish.messages, looked_up, forwarded)?,
@@ -160,7 +168,18 @@ impl Deduplication {
         let Ok(receipt) = result else {
             return Ok(Verdict::only(result));
         };
-        let (verdict, changes) = draft.finish(receipt);
+        if let Some(refusal) = call.and_then(|call| AdmittedCalls::refusal(call, publish, &receipt, known)) {
+            return Ok(refusal);
+        }
+        let first = match receipt {
+            Receipt::Stored(id) | Receipt::Checked { id, .. } => known.ids.seq_of(id.0),
+            _ => None,
+        };
+        let (mut verdict, changes) = draft.finish(receipt);
+        // A call that stores nothing is left to its dedup keys.
+        if let Some(call) = call.filter(|_| verdict.stored_count() > 0) {
+            verdict.events.push(self.calls.add(call, first.unwrap_or(begin), begin));
+        }
         self.observations = changes.observations;
         known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
         self.admitted.add(changes.holders);

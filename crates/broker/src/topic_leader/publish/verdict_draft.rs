@@ -47,7 +47,8 @@ pub(super) struct PublishInputs<'a> {
     pub(super) gaps: &'a [Gap],
     /// Of the kept log, now.
     pub(in crate::topic_leader) age: Duration,
-    /// By the wall clock.
+    pub(super) clock: LogTime,
+    /// The same by the wall clock.
     pub(super) now: LogTime,
     /// What is left of `max_bytes`. The publish that uses it up may have more.
     pub(super) room_bytes: u64,

@@ -124,9 +124,10 @@ impl KeyLookup {
     fn find_keys(&self, publish: &PublishToLookUp) -> PublishKeys {
         let mut all = Vec::with_capacity(publish.messages.len());
         for (index, message) in publish.messages.iter().enumerate() {
+            let given = publish.given.of_message(index);
             let looked_up = match &publish.forwarding {
-                None => self.keys_of(message, &publish.given, &publish.given, None),
-                Some(Forwarding::Outbound) => Ok(as_given(&publish.given)),
+                None => self.keys_of(message, given, given, None),
+                Some(Forwarding::Outbound) => Ok(as_given(given)),
                 Some(Forwarding::Inbound(from)) => {
                     let source = &from.sources[index];
                     self.keys_of(message, &self.expected(&source.given), &source.given, Some(source))

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use nsquorum_api::Timestamp;
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_topic::Seq;
+use nsquorum_topic::{RetrySchedule, Seq};
 
 use super::Reports;
 use super::oldest::LOOKED_AT_MAX;
 use crate::forwarding_state::forward_requests::forward_channel;
 use crate::statistics::figures::{ChannelFigures, Holder, KeyFaultFigures, Oldest, TopicFigures};
 use crate::statistics::stats::ChannelStats;
-use crate::topic_leader::delivery::ServedChannel;
+use crate::topic_leader::delivery::{ConsumerId, ServedChannel};
 
 /// Consumers of a channel of which the oldest message is told.
 const HOLDERS_MAX: usize = 200;
@@ -21,65 +21,7 @@ impl Reports<'_> {
     /// `wall` is what the nodes' clocks show `now`.
     pub(in crate::topic_leader) fn figures(&self, now: Monotonic, wall: WallTime, with_holders: bool) -> TopicFigures {
         let (state, stats) = (&self.topic.state, self.stats(None, None, now));
-        let of_channel = |stats: &ChannelStats| {
-            let channel = state
-                .channel_by_name(&stats.name)
-                .filter(|found| found.as_view().is_none())?;
-            let served = self.dispatcher.channels().get(channel.incarnation())?;
-            let dead = state.dead_letters(channel).map(|dead| dead.numbers());
-            let dead_ones = dead.into_iter().flat_map(|dead| dead.iter()).take(LOOKED_AT_MAX);
-            let parked = dead_ones
-                .map_while(|seq| served.queue.behind(seq))
-                .sum::<u64>()
-                .min(stats.depth);
-            let consumer = served.consumers.iter().next();
-            let (rules, clock) = (channel.rules(), self.topic.clock(now));
-            let is_at_limit = rules
-                .max_in_flight
-                .is_some_and(|max| stats.in_flight_count >= max.into());
-            let failed = channel.exceptions().next();
-            let behind_failed = channel
-                .exceptions()
-                .take(LOOKED_AT_MAX)
-                .map_while(|(seq, _)| served.queue.behind(seq));
-            let interval = Duration::from_nanos(rules.rate.map_or(0, |rate| rate.interval_ns()));
-            let [oldest, oldest_delayed] = match stats.depth - parked + stats.in_flight_count {
-                0 => [Oldest::Nothing; 2],
-                _ => self.oldest(channel, served, (clock, wall)),
-            };
-            let given_up = state.given_up().count_of(channel.incarnation());
-            Some(ChannelFigures {
-                name: stats.name.to_string(),
-                incarnation: channel.incarnation().get(),
-                paused: stats.paused,
-                waiting: stats.depth,
-                in_flight: stats.in_flight_count,
-                deferred: stats.deferred_count,
-                dead: dead.map_or(0, |dead| dead.len()) + given_up,
-                parked,
-                may_have_more_parked: dead.is_some_and(|dead| !dead.is_empty())
-                    && stats.depth > parked
-                    && served.queue.has_unread_keys(channel, state),
-                retrying: channel.exceptions().len() as u64,
-                oldest_failed: failed.map_or(Oldest::Nothing, |(seq, _)| self.since(seq, None, served, (clock, wall))),
-                behind_failed: behind_failed.sum(),
-                patience_seconds: (interval + served.polled.longest).as_secs(),
-                has_schedule: rules.retry.is_some(),
-                is_limited: stats.depth > stats.blocked_count.unwrap_or(0)
-                    && (is_at_limit || rules.rate.and(served.pace.resumes_at).is_some()),
-                withdrawn: channel.withdrawn().len(),
-                given_up: Some(given_up).filter(|count| *count > 0),
-                is_full: served.queue.is_full(),
-                consumers: stats.consumer_count,
-                consumer: consumer.map(|(_, consumer)| consumer.options.client.name().to_owned()),
-                finishes: channel.finish_count(),
-                returns: stats.requeue_count + stats.timeout_count + channel.disconnect_count(),
-                oldest,
-                oldest_delayed,
-                oldest_blocked: self.oldest_blocked(channel, served, (clock, wall)),
-                holders: if with_holders { self.holders(served) } else { Vec::new() },
-            })
-        };
+        let of_channel = |stats| self.channel_figures(stats, (now, wall), with_holders);
         let first_held = Seq::new(state.next_seq().get() - stats.depth);
         let is_needed = state.purge_index() < self.topic.applied_end;
         let mut key_rules = state
@@ -119,6 +61,79 @@ impl Reports<'_> {
         }
     }
 
+    fn channel_figures(
+        &self,
+        stats: &ChannelStats,
+        (now, wall): (Monotonic, WallTime),
+        with_holders: bool,
+    ) -> Option<ChannelFigures> {
+        let state = &self.topic.state;
+        let channel = state
+            .channel_by_name(&stats.name)
+            .filter(|found| found.as_view().is_none())?;
+        let served = self.dispatcher.channels().get(channel.incarnation())?;
+        let dead = state.dead_letters(channel).map(|dead| dead.numbers());
+        let dead_ones = dead.into_iter().flat_map(|dead| dead.iter()).take(LOOKED_AT_MAX);
+        let parked = dead_ones
+            .map_while(|seq| served.queue.behind(seq))
+            .sum::<u64>()
+            .min(stats.depth);
+        let consumer = served.consumers.iter().next();
+        let (rules, clock) = (channel.rules(), self.topic.clock(now));
+        let is_at_limit = rules
+            .max_in_flight
+            .is_some_and(|max| stats.in_flight_count >= max.into());
+        let failed = channel.exceptions().next();
+        let schedule = rules.retry.or(rules.http_receive.then_some(RetrySchedule::OVER_HTTP));
+        // No schedule ever ends such a wait.
+        let is_put_back = failed.is_some_and(|(_, exception)| exception.put_backs > 0);
+        let behind_failed = channel
+            .exceptions()
+            .take(LOOKED_AT_MAX)
+            .map_while(|(seq, _)| served.queue.behind(seq));
+        let interval = Duration::from_nanos(rules.rate.map_or(0, |rate| rate.interval_ns()));
+        let [oldest, oldest_delayed] = match stats.depth - parked + stats.in_flight_count {
+            0 => [Oldest::Nothing; 2],
+            _ => self.oldest(channel, served, (clock, wall)),
+        };
+        let given_up = state.given_up().count_of(channel.incarnation());
+        Some(ChannelFigures {
+            name: stats.name.to_string(),
+            incarnation: channel.incarnation().get(),
+            paused: stats.paused,
+            waiting: stats.depth,
+            in_flight: stats.in_flight_count,
+            deferred: stats.deferred_count,
+            dead: dead.map_or(0, |dead| dead.len()) + given_up,
+            parked,
+            may_have_more_parked: dead.is_some_and(|dead| !dead.is_empty())
+                && stats.depth > parked
+                && served.queue.has_unread_keys(channel, state),
+            retrying: channel.exceptions().len() as u64,
+            oldest_failed: failed.map_or(Oldest::Nothing, |(seq, _)| self.since(seq, None, served, (clock, wall))),
+            behind_failed: behind_failed.sum(),
+            patience_seconds: (interval + served.polled.longest).as_secs(),
+            has_schedule: schedule.is_some() && !is_put_back,
+            attempts_seconds: schedule
+                .zip(rules.max_attempts)
+                .filter(|_| rules.http_receive)
+                .map(|(schedule, limit)| schedule.seconds_until(limit)),
+            is_limited: stats.depth > stats.blocked_count.unwrap_or(0)
+                && (is_at_limit || rules.rate.and(served.pace.resumes_at).is_some()),
+            withdrawn: channel.withdrawn().len(),
+            given_up: Some(given_up).filter(|count| *count > 0),
+            is_full: served.queue.is_full(),
+            consumers: stats.consumer_count,
+            consumer: consumer.map(|(_, consumer)| consumer.options.client.name().to_owned()),
+            finishes: channel.finish_count(),
+            returns: stats.requeue_count + stats.timeout_count + channel.disconnect_count(),
+            oldest,
+            oldest_delayed,
+            oldest_blocked: self.oldest_blocked(channel, served, (clock, wall)),
+            holders: if with_holders { self.holders(served) } else { Vec::new() },
+        })
+    }
+
     fn key_faults(&self) -> Option<KeyFaultFigures> {
         let faults = &self.topic.state.config.key_faults;
         let (_, last) = faults.recent().next()?;
@@ -149,7 +164,13 @@ impl Reports<'_> {
     fn holders(&self, served: &ServedChannel) -> Vec<Holder> {
         let mut oldest = BTreeMap::new();
         for (seq, held) in served.in_flight.iter().take(LOOKED_AT_MAX) {
-            oldest.entry(held.consumer).or_insert(*seq);
+            let worker = served
+                .polled
+                .holding(*seq)
+                .map(|holding| served.id_of_worker(&holding.holder));
+            oldest
+                .entry(worker.map_or(held.consumer, ConsumerId::local))
+                .or_insert(*seq);
         }
         let holders = oldest.into_iter().take(HOLDERS_MAX).map(|(consumer, seq)| Holder {
             node: consumer.node.unwrap_or(self.context.settings.session.node).get(),

@@ -1,6 +1,6 @@
 //! Statistics of a topic.
 
-use nsquorum_environment::Monotonic;
+use nsquorum_environment::{Monotonic, WallTime};
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::ChannelName;
 
@@ -71,6 +71,21 @@ impl Reports<'_> {
             let dead = state.dead_letters(channel).map_or(0, |dead| dead.numbers().len());
             let unfinished = channel.unfinished_below(state.readable_end()) - dead;
             let depth = unfinished.saturating_sub(in_flight_count + deferred_count + finishing);
+            let connections = served
+                .consumers
+                .iter()
+                .filter(|(_, consumer)| !consumer.options.client.is_poll);
+            let (mut clients, mut consumer_count) = (Vec::new(), 0);
+            for (id, consumer) in connections {
+                consumer_count += 1;
+                clients.extend((id.node == at).then(|| consumer.stats(id)));
+            }
+            // They move between nodes with each request, so the leader shows them.
+            if at.is_none() {
+                let workers = served.workers(WallTime::from_nanos(state.wall_time_at(topic.clock(now)).get()));
+                consumer_count += workers.len() as u64;
+                clients.extend(workers);
+            }
             stats.channels.push(ChannelStats {
                 name: channel.name().clone(),
                 incarnation: channel.incarnation().get(),
@@ -84,13 +99,8 @@ impl Reports<'_> {
                 suspect_finish_count: channel.suspect_finishes().count,
                 deliveries: served.consumers.deliveries(),
                 paused: channel.is_paused(),
-                consumer_count: (served.consumers.len() + served.polled.holder_count()) as u64,
-                clients: served
-                    .consumers
-                    .iter()
-                    .filter(|(id, _)| id.node == at)
-                    .map(|(id, consumer)| consumer.stats(id))
-                    .collect(),
+                consumer_count,
+                clients,
                 latency: measured(&mut std::iter::once(served)),
             });
         }

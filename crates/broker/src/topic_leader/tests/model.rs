@@ -358,7 +358,9 @@ impl Model {
         };
         let status = match event.outcome {
             LeaseOutcome::Finished | LeaseOutcome::Dropped(_) => Status::Finishing,
-            LeaseOutcome::Delayed { .. } | LeaseOutcome::Buried => unreachable!("the topic has no settings"),
+            LeaseOutcome::Delayed { .. } | LeaseOutcome::Later { .. } | LeaseOutcome::Buried => {
+                unreachable!("NSQ's protocol has no such outcome")
+            }
             LeaseOutcome::Requeued { delay_ms } => requeueing((delay_ms > 0).then(|| clock.plus_ms(delay_ms))),
             LeaseOutcome::TimedOut | LeaseOutcome::Disconnected => requeueing(None),
             LeaseOutcome::Returned => {

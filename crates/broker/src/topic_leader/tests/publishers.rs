@@ -143,6 +143,7 @@ impl Publishers {
                     | PublishError::TopicFull
                     | PublishError::DeferTooLong
                     | PublishError::DuplicateInFlight(_)
+                    | PublishError::CallForgotten
                     | PublishError::TooManyGivenUp
                     | PublishError::BehindRefusal
                     | PublishError::RunBusy

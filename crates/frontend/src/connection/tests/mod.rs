@@ -44,6 +44,7 @@ pub(super) struct Script {
 pub(super) fn config() -> FrontendConfig {
     FrontendConfig {
         limits: Limits::default(),
+        lease_max: Duration::from_mins(15),
         features: ServerFeatures::default(),
         tls: None,
         tls_required: false,
@@ -237,6 +238,7 @@ pub(super) fn delivery(seq: u64, attempts: u16, body: &'static [u8]) -> Delivery
         crc32c: crc32c::crc32c(body),
         attempts_max: None,
         allows_prefetch: false,
+        is_last_attempt: false,
         keys: None,
     }
 }

@@ -7,7 +7,9 @@ use crate::channel::endings::Endings;
 use crate::channel::leases::Leases;
 use crate::channel::milestones::Milestones;
 use crate::format::{Reader, read_name};
-use crate::state::versions::{VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES, VERSION_SETTINGS};
+use crate::state::versions::{
+    VERSION_ALL_GIVEN_UP, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES, VERSION_SETTINGS,
+};
 use crate::{Channel, ChannelIncarnation, ChannelSettings, FormatError, Seq};
 
 impl Channels {
@@ -37,6 +39,9 @@ impl Channels {
                 channel.leases.encode(out);
                 channel.endings.encode(out);
             }
+            if version >= VERSION_ALL_GIVEN_UP {
+                channel.encode_put_backs(out);
+            }
         }
     }
 
@@ -62,6 +67,9 @@ impl Channels {
             if version >= VERSION_LEASES {
                 channel.leases = Leases::decode(reader)?;
                 channel.endings = Endings::decode(reader)?;
+            }
+            if version >= VERSION_ALL_GIVEN_UP {
+                channel.decode_put_backs(reader)?;
             }
             self.insert(channel);
         }

@@ -140,6 +140,7 @@ impl Queue {
             not_before,
             behind,
             is_suspect,
+            put_backs: 0,
         };
         let requeue = |found: &mut Channel| found.requeue(seq, exception, cause);
         let Some(attempts) = self
@@ -150,7 +151,7 @@ impl Queue {
         else {
             return;
         };
-        if limit.is_some_and(|limit| attempts >= limit || cause == RequeueCause::Buried) {
+        if cause.kills(attempts, limit) {
             let death = Death {
                 attempts,
                 cause,

@@ -487,7 +487,7 @@ impl Naive {
             return None;
         }
         found.returned[match attempt.cause {
-            RequeueCause::Requeue | RequeueCause::Buried => 0,
+            RequeueCause::Requeue | RequeueCause::Buried | RequeueCause::Later => 0,
             RequeueCause::Timeout => 1,
             RequeueCause::Disconnect => 2,
         }] += 1;

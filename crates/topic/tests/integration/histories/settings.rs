@@ -35,6 +35,7 @@ impl NaiveSettings {
             "missing_key" | "dedup_conflict" => Some("refuse"),
             "last_attempt" => Some("alone"),
             "compression" => Some("auto"),
+            "given_up" => Some("keep"),
             "dedup_window" => Some("168h"),
             _ => None,
         })

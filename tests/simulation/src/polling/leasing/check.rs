@@ -93,12 +93,13 @@ impl Record {
             return Err("a lease has outlasted its message".to_owned());
         }
         let inherited = self.check_elections(log)?;
+        let put_back = check_put_backs(log)?;
         let has_late_finish = |step: &&Step| {
             let channel = billing(step);
             channel.is_some_and(|channel| channel.leases().any(|lease| channel.has_late_finish(lease.seq)))
         };
         Ok(format!(
-            "{} promised, {inherited} inherited, {} states with late finishes, {} reported",
+            "{} promised, {inherited} inherited, {} states with late finishes, {} reported, {put_back} put back",
             self.held.len(),
             log.steps.iter().filter(has_late_finish).count(),
             self.reported,
@@ -158,6 +159,24 @@ impl Record {
             None => Ok(()),
         }
     }
+}
+
+/// A message that is put back spends no attempt, and waits. Returns how often one was.
+fn check_put_backs(log: &ReplicatedLog) -> Result<usize, String> {
+    let mut count = 0;
+    for [before, after] in log.steps.array_windows() {
+        for (seq, now) in billing(after).into_iter().flat_map(Channel::exceptions) {
+            let old = billing(before).and_then(|channel| channel.exception(seq));
+            if now.put_backs == old.map_or(0, |old| old.put_backs) {
+                continue;
+            }
+            count += 1;
+            if now.attempts != old.map(|old| old.attempts).unwrap_or_default() || now.not_before.is_none() {
+                return Err(format!("putting {seq:?} back has made {now:?} of {old:?}"));
+            }
+        }
+    }
+    Ok(count)
 }
 
 fn billing(step: &Step) -> Option<&Channel> {

@@ -1,8 +1,9 @@
 //! An ordered channel whose workers renew their leases, each request through any node.
 //!
 //! [`worker`] has what they do, and [`check`] holds what they saw against the promise: while a worker renews its lease
-//! in time, no other worker gets that message or a later one of its key.
+//! in time, no other worker gets that message or a later one of its key. [`calling`] runs beside them.
 
+mod calling;
 mod check;
 mod names;
 mod reader;
@@ -15,6 +16,7 @@ use nsquorum_api::{Change, ChangeOptions, ChannelSetUp, SetUp, TopicChange};
 use nsquorum_consensus::Cluster as _;
 use nsquorum_topic::{LogTime, NewMessage};
 
+use self::calling::Calling;
 use self::check::{IN_FLIGHT_MAX, Record};
 use self::names::{channel, topic};
 use self::reader::Reader;
@@ -42,6 +44,7 @@ pub(crate) struct Leasing {
     dice: Dice,
     workers: Vec<Worker>,
     reader: Reader,
+    calling: Calling,
     record: Record,
     log: Option<ReplicatedLog>,
     is_set_up: bool,
@@ -79,6 +82,7 @@ impl Leasing {
             dice: Dice::new(seed, "leasing"),
             workers: (0..WORKERS).map(|number| Worker::new(seed, number)).collect(),
             reader: Reader::default(),
+            calling: Calling::new(seed),
             record: Record::default(),
             log: None,
             is_set_up: false,
@@ -93,6 +97,7 @@ impl Leasing {
     pub(crate) fn act(&mut self, world: &World) {
         self.follow(world);
         self.produce(world);
+        self.calling.act(world, self.is_draining);
         if self.is_set_up {
             for worker in &mut self.workers {
                 worker.act(world, &mut self.record, self.is_draining);
@@ -151,13 +156,14 @@ impl Leasing {
     pub(crate) fn drain(&mut self, world: &World) -> bool {
         self.is_draining = true;
         self.act(world);
-        self.unfinished() == 0
+        self.unfinished() == 0 && self.calling.is_at_rest()
     }
 
     /// Returns how often the run came to each case that is checked.
     pub(crate) fn check(&self) -> Option<String> {
         let checked = self.record.check(self.log.as_ref()?);
         checked
+            .and_then(|tally| Ok(format!("{tally}, {}", self.calling.check()?)))
             .inspect_err(|why| trace::fail(format_args!("leasing: {why}")))
             .ok()
     }

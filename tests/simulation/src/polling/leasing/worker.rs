@@ -253,7 +253,8 @@ impl Worker {
         };
         let outcome = match if is_careful { 0 } else { self.dice.below(100) } {
             0..85 => LeaseOutcome::Finished,
-            85..92 => LeaseOutcome::Returned,
+            85..89 => LeaseOutcome::Returned,
+            89..95 => LeaseOutcome::Later { delay_ms: 0 },
             _ => LeaseOutcome::Requeued { delay_ms: 0 },
         };
         self.jobs.push(Job {

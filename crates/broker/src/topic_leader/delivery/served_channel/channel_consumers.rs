@@ -313,9 +313,10 @@ impl ChannelConsumers {
             consumer.has_timed_out = outcome == LeaseOutcome::TimedOut;
             match outcome {
                 LeaseOutcome::Finished | LeaseOutcome::Dropped(_) => consumer.finished += 1,
-                LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. } | LeaseOutcome::Buried => {
-                    consumer.requeued += 1
-                }
+                LeaseOutcome::Requeued { .. }
+                | LeaseOutcome::Delayed { .. }
+                | LeaseOutcome::Later { .. }
+                | LeaseOutcome::Buried => consumer.requeued += 1,
                 LeaseOutcome::Returned => consumer.messages = consumer.messages.saturating_sub(1),
                 LeaseOutcome::TimedOut | LeaseOutcome::Disconnected => {}
             }
@@ -420,10 +421,6 @@ impl ChannelConsumers {
 
     pub(in crate::topic_leader) fn is_empty(&self) -> bool {
         self.consumers.is_empty()
-    }
-
-    pub(in crate::topic_leader) fn len(&self) -> usize {
-        self.consumers.len()
     }
 
     pub(in crate::topic_leader) fn iter(&self) -> impl Iterator<Item = (ConsumerId, &Consumer)> {

@@ -271,6 +271,11 @@ impl KeyOrder {
         self.firsts.keys().copied()
     }
 
+    /// The message whose turn it is in this key, if one was read.
+    pub(super) fn first_of(&self, key: Option<&Key>) -> Option<Seq> {
+        self.lines.get(&digest(key)).map(|(first, _)| *first)
+    }
+
     pub(super) fn has_first(&self, seq: Seq) -> bool {
         self.firsts.contains_key(&seq)
     }

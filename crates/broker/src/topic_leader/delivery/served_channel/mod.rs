@@ -6,7 +6,7 @@
 //!   [`fetched`] has the bodies of those that come next.
 //! - [`channel_consumers`] says who gets it.
 //! - [`in_flight`]: who holds which message; [`polled`]: until when, if it was received over HTTP.
-//!   [`leasing`] begins such leases.
+//!   [`leasing`] begins such leases, and [`listing`] lists their workers.
 //! - [`pace`] keeps the rate, and [`isolation`] makes a last attempt alone.
 //!
 //! A message is in exactly one of these places, or on its way into the log (a FIN or a requeue in the pipeline).
@@ -18,8 +18,10 @@ mod in_flight;
 mod isolation;
 mod key_order;
 mod leasing;
+mod listing;
 mod pace;
 mod polled;
+mod pollers;
 mod queue;
 mod set_aside;
 mod unread;
@@ -34,6 +36,7 @@ use nsquorum_topic::{Channel, Seq, SeqSet, TopicState};
 use self::in_flight::MessagesInFlight;
 use self::pace::Pace;
 use self::polled::PolledLeases;
+use self::pollers::Pollers;
 use self::queue::ChannelQueue;
 use crate::consuming::leases::{DeliveryToken, LeaseOutcome, OrphanedLeases};
 use crate::limits::shared_budget::{BudgetShare, SharedBudget};
@@ -57,6 +60,7 @@ pub(in crate::topic_leader) struct ServedChannel {
     pub(in crate::topic_leader) latency: Option<LatencyWindow>,
     pub(in crate::topic_leader) pace: Pace,
     pub(in crate::topic_leader) polled: PolledLeases,
+    pub(in crate::topic_leader) pollers: Pollers,
     /// The reserved consumer has got its message.
     pub(in crate::topic_leader) is_trying_alone: bool,
     /// It reads although no consumer has room, to give keys their turns, or to learn what is parked behind its dead
@@ -77,6 +81,7 @@ impl ServedChannel {
             latency: None,
             pace: Pace::new(state.time()),
             polled: PolledLeases::default(),
+            pollers: Pollers::default(),
             is_trying_alone: false,
             looks_ahead: channel.rules().is_ordered,
         }

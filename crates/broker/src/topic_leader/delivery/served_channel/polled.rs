@@ -152,7 +152,7 @@ impl PolledLeases {
         self.counts.get(name).copied().unwrap_or(0)
     }
 
-    pub(in crate::topic_leader) fn holder_count(&self) -> usize {
-        self.counts.len()
+    pub(in crate::topic_leader) fn holders(&self) -> impl Iterator<Item = &str> {
+        self.counts.keys().map(Arc::as_ref)
     }
 }

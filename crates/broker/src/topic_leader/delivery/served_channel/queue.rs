@@ -76,6 +76,8 @@ pub(in crate::topic_leader) struct ChannelQueue {
     unread: Unread,
     set_aside: SetAside,
     order: Option<Box<KeyOrder>>,
+    /// On an ordered channel due retries and unread messages take turns, so that neither keeps the other waiting.
+    is_turn_of_unread: bool,
 }
 
 impl ChannelQueue {
@@ -86,6 +88,7 @@ impl ChannelQueue {
             channel: channel.incarnation(),
             unread: Unread::new(channel.floor(), state.next_seq()),
             set_aside: SetAside::default(),
+            is_turn_of_unread: false,
             order: rules.is_ordered.then(|| Box::new(KeyOrder::new(rules.takes_turns()))),
         };
         if let Some(dead) = channel.as_view() {
@@ -306,6 +309,11 @@ impl ChannelQueue {
         self.order.iter().flat_map(|order| order.firsts())
     }
 
+    /// Of an ordered channel: see [`KeyOrder::first_of`].
+    pub(in crate::topic_leader) fn first_of(&self, key: Option<&nsquorum_topic::Key>) -> Option<Seq> {
+        self.order.as_ref()?.first_of(key)
+    }
+
     /// Whether an unfinished message is known to wait behind its key.
     pub(in crate::topic_leader) fn is_behind_key(&self, seq: Seq) -> bool {
         seq < self.unread_from() && self.order.as_ref().is_some_and(|order| !order.has_first(seq))
@@ -386,6 +394,12 @@ impl ChannelQueue {
             self.set_aside.pop_returned();
             return Next::Message { message, attempts };
         }
+        if std::mem::take(&mut self.is_turn_of_unread) {
+            match self.read_in_order(channel, state, window, deferrals, room, Reading::ToDeliver) {
+                Next::Nothing | Next::Full => {}
+                next => return next,
+            }
+        }
         let takes_turns = self.takes_turns();
         while let Some((behind, seq, attempts)) = self.set_aside.first_at_tail(state.next_seq(), takes_turns)
             && has_reached(&self.unread, behind, state, reads_first)
@@ -403,6 +417,7 @@ impl ChannelQueue {
             self.set_aside.pop_from_tail();
             self.unread.delivered(seq);
             if let Some(message) = message {
+                self.is_turn_of_unread = self.order.is_some() && !takes_turns && channel.exception(seq).is_some();
                 return Next::Message { message, attempts };
             }
         }

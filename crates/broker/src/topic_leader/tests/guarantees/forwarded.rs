@@ -175,8 +175,7 @@ fn given_keys_count_under_a_rule_and_are_ignored_without_one() {
         rig.given = GivenKeys {
             dedup: Some(Box::from(*b"RE-17")),
             order: Some(Box::from(*b"acme")),
-            idempotency_key: None,
-            headers: Default::default(),
+            ..GivenKeys::default()
         };
         assert_eq!(forward(&mut rig, 7, 1, words), ALL_ACCEPTED);
         assert_eq!(rig.stored(), stored);

@@ -341,7 +341,9 @@ impl History {
                         census.duplicates += u64::from(duplicates);
                     }
                 }
-                Ok(Err(PublishError::KeyReused(id))) => assert!(keys.contains(&stored[id.0 as usize - 1])),
+                Ok(Err(PublishError::KeyReused(id) | PublishError::DuplicateInFlight(id))) => {
+                    assert!(keys.contains(&stored[id.0 as usize - 1]));
+                }
                 // Its session has stored it, and the disk is full now.
                 Ok(Err(PublishError::TimedOut)) => assert!(keys.iter().all(|key| stored.contains(key)), "{keys:?}"),
                 // Closed by a restart.

@@ -19,6 +19,8 @@ use crate::topic_shared::topic_input::ClientRequest;
 
 const MARGIN_MS: u64 = 2000;
 const LEASE_MS: u64 = LEASE.as_millis() as u64;
+/// The longest that a message waits after its first expired lease.
+const BACKOFF_MS: u64 = 1101;
 const LEASE_MAX: Duration = Duration::from_secs(100);
 
 fn begin(poll: u64) -> LeaseStep {
@@ -104,7 +106,7 @@ fn an_inherited_lease_costs_an_attempt_only_after_a_renewal() {
         if is_renewed {
             assert!(rig.is_done(token, Extend(LEASE)));
         }
-        rig.pass_ms(LEASE_MS + MARGIN_MS);
+        rig.pass_ms(LEASE_MS + MARGIN_MS + BACKOFF_MS);
         assert_eq!(rig.attempts_of_first(other), attempts);
         assert_eq!(rig.leased(), NOTHING);
     }
@@ -143,7 +145,7 @@ fn a_late_finish_waits_for_the_present_holder_however_that_one_ends() {
     for end in [Some(Finished), Some(REQ), Some(Buried), Some(Returned), None] {
         let mut rig = receiving(&format!("{ORDER}&max_attempts=5"));
         let late = rig.receive_as(0);
-        rig.pass_ms(LEASE_MS);
+        rig.pass_ms(LEASE_MS + BACKOFF_MS);
         let present = rig.receive_as(0);
         assert!(rig.is_done(late, End(Finished)));
         rig.crash();
@@ -165,7 +167,7 @@ fn a_message_is_not_delivered_while_its_late_finish_is_on_its_way_into_the_log()
         for end in [Returned, REQ] {
             let mut rig = receiving(ORDER);
             let late = rig.receive_as(0);
-            rig.pass_ms(LEASE_MS);
+            rig.pass_ms(LEASE_MS + BACKOFF_MS);
             let present = rig.receive_as(0);
             let other = rig.subscribe("billing", 5);
             rig.start_settle(late, End(Finished));
@@ -198,7 +200,7 @@ fn a_late_finish_is_lost_while_a_connection_holds_the_message_and_its_key() {
     let mut rig = receiving(ORDER);
     let late = rig.receive_as(0);
     let connection = rig.subscribe("billing", 5);
-    rig.pass_ms(LEASE_MS);
+    rig.pass_ms(LEASE_MS + BACKOFF_MS);
     assert!(!rig.is_done(late, End(Finished)));
     rig.lead_again();
     assert!(!rig.is_done(late, End(Finished)));
@@ -212,7 +214,7 @@ fn a_late_finish_is_lost_while_a_connection_holds_the_message_and_its_key() {
 fn a_suspect_finish_counts_while_the_message_returns_from_a_poll_that_has_gone() {
     let mut rig = receiving(ORDER);
     let late = rig.receive_as(0);
-    rig.pass_ms(LEASE_MS);
+    rig.pass_ms(LEASE_MS + BACKOFF_MS);
     let mut leases = LeaseTable::default();
     leases.begin(rig.deliver_to_poll(), rig.now, rig.now + LEASE, rig.now + LEASE);
     rig.request(ClientRequest::Disconnected {
@@ -275,7 +277,7 @@ fn a_message_is_not_delivered_while_its_late_fin_is_on_its_way_into_the_log() {
 fn a_new_leader_does_not_deliver_a_message_with_a_late_finish_when_it_reads_it() {
     let mut rig = receiving(ORDER);
     let late = rig.receive_as(0);
-    rig.pass_ms(LEASE_MS);
+    rig.pass_ms(LEASE_MS + BACKOFF_MS);
     let present = rig.receive_as(0);
     rig.crash();
     let other = rig.subscribe("billing", 0);
@@ -303,7 +305,7 @@ fn an_extension_that_a_late_finish_makes_lost_keeps_no_place() {
     let mut rig = Rig::new("http_receive=on&max_in_flight=1");
     rig.publish("a");
     let late = rig.receive_as(7);
-    rig.pass_ms(LEASE_MS);
+    rig.pass_ms(LEASE_MS + BACKOFF_MS);
     let present = rig.receive_as(8);
     rig.publish("b");
     let other = rig.subscribe("billing", 5);
@@ -332,7 +334,7 @@ fn the_late_fin_of_a_connection_waits_too() {
 fn a_message_that_is_finished_before_its_lease_is_applied_is_not_handed_over() {
     let mut rig = receiving(ORDER);
     let late = rig.receive_as(0);
-    rig.pass_ms(LEASE_MS);
+    rig.pass_ms(LEASE_MS + BACKOFF_MS);
     let token = rig.deliver_to_poll();
     rig.start_settle(late, End(Finished));
     rig.propose();
@@ -432,7 +434,7 @@ fn a_backups_hold_delays_a_late_finish_and_no_lease() {
     rig.roles.set_hold(hold.clone());
     rig.publish("c/y");
     let late = rig.receive_as(0);
-    rig.pass_ms(LEASE_MS);
+    rig.pass_ms(LEASE_MS + BACKOFF_MS);
     rig.receive_as(0);
     rig.receive_as(0);
     rig.publish("d/z");
@@ -465,7 +467,7 @@ fn a_worker_stays_alone_with_a_last_attempt_that_an_earlier_leader_has_leased() 
     rig.program = Some("worker");
     rig.publish("a");
     rig.receive_as(7);
-    rig.pass_ms(LEASE_MS);
+    rig.pass_ms(LEASE_MS + BACKOFF_MS);
     let last = rig.receive_as(8);
     rig.publish("b");
     rig.crash();

@@ -5,6 +5,7 @@
 
 mod backups;
 mod broken_promises;
+mod calls;
 mod changes;
 mod dead_letters;
 mod fair_turns;

@@ -291,7 +291,7 @@ impl Rig {
     fn has_http_leases(&mut self) -> bool {
         self.roles.leader().is_some_and(|leader| {
             let mut channels = leader.dispatcher().channels().iter();
-            channels.any(|(_, served)| served.polled.holder_count() > 0)
+            channels.any(|(_, served)| served.polled.holders().next().is_some())
         })
     }
 

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use super::rig::{NOTHING, ORDER, REQ, Rig};
 use crate::administration::operation::{Answer, Consumption, Operation, OperationResult};
-use crate::consuming::leases::LeaseOutcome::{Buried, Delayed, Finished, Returned};
+use crate::consuming::leases::LeaseOutcome::{Buried, Delayed, Finished, Later, Returned};
 use crate::consuming::leases::LeaseStep::{self, Begin, End, Extend, LongDelay};
 use crate::consuming::leases::{DeliveryToken, Settled, Settlement};
 
@@ -273,6 +273,7 @@ fn a_long_delay_is_honoured_up_to_the_longest_step_or_max_defer() {
         let mut rig = receiving(settings);
         let token = rig.receive();
         let step = LongDelay {
+            is_later: false,
             allowed_ms: 3_600_000,
             wanted_ms: 5 * 3_600_000,
         };
@@ -302,9 +303,108 @@ fn a_returned_message_keeps_its_place_and_its_attempts_and_is_lost_after_its_lea
 fn a_finish_over_http_gives_nothing_up() {
     let mut rig = receiving(ORDER);
     for outcome in [REQ, REQ, REQ, REQ, REQ, Finished] {
+        rig.count("/channel/retry?channel=billing");
         let token = rig.receive();
         assert!(rig.is_done(token, End(outcome)));
     }
     assert_eq!(rig.unfinished("billing"), [2]);
     assert_eq!(rig.peek_ids("channel=billing&state=given_up"), NOTHING);
+}
+
+impl Rig {
+    /// Whether the first message waits for `ms`, and at most a tenth longer.
+    fn waits_for_ms(&mut self, ms: u64) -> bool {
+        self.pass_ms(ms - 1);
+        let has_waited = self.peek_ids("channel=billing&state=deferred") == [1];
+        self.pass_ms(ms / 10 + 2);
+        has_waited && self.peek_ids("channel=billing&state=deferred").is_empty()
+    }
+}
+
+#[test]
+fn later_spends_no_attempt_and_waits_longer_each_time_also_at_the_next_leader() {
+    let mut rig = receiving(&format!("max_attempts=1&{ORDER}"));
+    for (delay_ms, waited_ms) in [(0, 1000), (0, 2000), (60_000, 60_000), (0, 4000)] {
+        let token = rig.receive();
+        assert_eq!((token.seq.get(), token.attempts.get()), (1, 1));
+        assert!(rig.is_done(token, End(Later { delay_ms })));
+        assert!(!rig.channel("billing").is_revived(token.seq));
+        assert!(rig.waits_for_ms(waited_ms), "{waited_ms}");
+        rig.lead_again();
+    }
+    assert_eq!(rig.unfinished("billing.dead"), NOTHING);
+    assert!(!rig.figures().channels[0].has_schedule, "it has to count for `late`");
+}
+
+#[test]
+fn without_retry_a_failure_over_http_backs_off_unless_its_delay_is_written() {
+    let mut rig = receiving(&format!("max_attempts=30&{ORDER}"));
+    for waited_ms in [1000, 2000, 4000] {
+        let token = rig.receive();
+        assert!(rig.is_done(token, End(REQ)));
+        assert!(rig.waits_for_ms(waited_ms), "{waited_ms}");
+    }
+    let token = rig.receive();
+    assert!(rig.is_done(token, End(Delayed { delay_ms: 0 })));
+    assert_eq!(rig.receive().attempts.get(), 5);
+    assert_eq!(rig.figures().channels[0].attempts_seconds, Some(1023 + 19 * 600));
+}
+
+#[test]
+fn due_retries_and_unread_messages_of_an_ordered_channel_take_turns() {
+    let mut rig = Rig::new(&format!("http_receive=on&{ORDER}"));
+    rig.publish("a/1 b/2 c/3 d/4 e/5");
+    for token in [(); 3].map(|()| rig.receive()) {
+        assert!(rig.is_done(token, End(Delayed { delay_ms: 0 })));
+    }
+    assert_eq!([(); 5].map(|()| rig.receive().seq.get()), [1, 4, 2, 5, 3]);
+}
+
+#[test]
+fn a_worker_is_listed_once_while_it_holds_a_lease_or_has_polled_lately() {
+    let listed = |rig: &mut Rig| {
+        let clients = rig.stats_of("billing").clients;
+        Vec::from_iter(
+            clients
+                .iter()
+                .map(|stats| (stats.client.client_id.clone(), stats.in_flight_count)),
+        )
+    };
+    let mut rig = Rig::new("http_receive=on");
+    rig.publish("a b");
+    rig.program = Some("pod");
+    let tokens = [(); 2].map(|()| rig.receive());
+    assert_eq!(listed(&mut rig), [("pod".to_owned(), 2)]);
+    assert_eq!(rig.peek("channel=billing")[0].holder.as_deref(), Some("pod"));
+    assert_eq!(tokens.map(|token| rig.is_done(token, End(Finished))), [true; 2]);
+    rig.pass_ms(29_000);
+    assert_eq!(listed(&mut rig), [("pod".to_owned(), 0)]);
+    rig.pass_ms(2000);
+    assert_eq!(
+        (listed(&mut rig), rig.stats_of("billing").consumer_count),
+        (Vec::new(), 0)
+    );
+}
+
+#[test]
+fn a_waiting_message_names_what_it_waits_for() {
+    use nsquorum_api::{Id, WaitCause};
+    let waits = |rig: &mut Rig| {
+        Vec::from_iter(
+            rig.peek("channel=billing")
+                .iter()
+                .map(|found| (found.waits_for, found.behind)),
+        )
+    };
+    let mut rig = receiving(&format!("max_in_flight=1&{ORDER}"));
+    rig.publish("c/y");
+    let token = rig.receive();
+    let behind_first = (Some(WaitCause::Key), Some(Id(1)));
+    assert_eq!(
+        waits(&mut rig),
+        [(None, None), behind_first, (Some(WaitCause::Limit), None)]
+    );
+    assert!(rig.is_done(token, End(REQ)));
+    let [due, consumer] = [WaitCause::DueTime, WaitCause::Consumer].map(|cause| (Some(cause), None));
+    assert_eq!(waits(&mut rig), [due, behind_first, consumer]);
 }

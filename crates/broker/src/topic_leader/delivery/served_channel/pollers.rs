@@ -1,0 +1,57 @@
+//! The workers that have polled a channel lately.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nsquorum_environment::{Monotonic, WallTime};
+
+/// Longer than a poll waits.
+const LISTED_FOR: Duration = Duration::from_secs(30);
+pub(super) const LISTED_MAX: usize = 1000;
+/// So that a thousand workers do not wake their topic one by one.
+const EXPIRY_PAUSE_MIN: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+struct Poller {
+    first_seen: WallTime,
+    listed_until: Monotonic,
+}
+
+/// By `client_id`.
+#[derive(Debug, Default)]
+pub(in crate::topic_leader) struct Pollers(BTreeMap<Box<str>, Poller>);
+
+impl Pollers {
+    /// A poll has begun. Returns until when its worker is listed.
+    pub(in crate::topic_leader) fn note(&mut self, name: &str, now: Monotonic, wall: WallTime) -> Monotonic {
+        let listed_until = now + LISTED_FOR;
+        if let Some(poller) = self.0.get_mut(name) {
+            poller.listed_until = listed_until;
+        } else if self.0.len() < LISTED_MAX {
+            let first_seen = wall;
+            self.0.insert(
+                name.into(),
+                Poller {
+                    first_seen,
+                    listed_until,
+                },
+            );
+        }
+        listed_until
+    }
+
+    /// Forgets the silent ones. Returns when to do that again.
+    pub(in crate::topic_leader) fn expire(&mut self, now: Monotonic) -> Option<Monotonic> {
+        self.0.retain(|_, poller| poller.listed_until > now);
+        let next = self.0.values().map(|poller| poller.listed_until).min()?;
+        Some(next.max(now + EXPIRY_PAUSE_MIN))
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(Box::as_ref)
+    }
+
+    pub(super) fn first_seen(&self, name: &str) -> Option<WallTime> {
+        self.0.get(name).map(|poller| poller.first_seen)
+    }
+}

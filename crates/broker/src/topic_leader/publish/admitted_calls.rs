@@ -1,0 +1,111 @@
+//! A call stores its messages once: its id is looked for in the state, and among the calls in the pipeline.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use nsquorum_keys::KeyRule;
+use nsquorum_protocol::Call;
+use nsquorum_topic::{Event, Seq, StoredCall};
+
+use super::verdict_draft::PublishInputs;
+use crate::limits::shared_budget::{BudgetShare, SharedBudget};
+use crate::publishing::publish::{PublishError, Receipt};
+use crate::topic_leader::pipeline::Verdict;
+use crate::topic_shared::topic_input::Publish;
+
+/// A repeat is older than it says: by up to 6 s that a library takes to connect, and by the difference of the nodes'
+/// clocks.
+const AGE_MARGIN_NS: u64 = 7_000_000_000;
+
+/// The calls that were admitted, and that the state may not show yet.
+#[derive(Debug, Default)]
+pub(super) struct AdmittedCalls {
+    firsts: BTreeMap<u128, Seq>,
+    /// With the first number that each has taken, ascending.
+    in_order: VecDeque<(u128, Seq)>,
+    share: BudgetShare,
+    /// Whether the node has no memory for more ids of this topic.
+    is_full: bool,
+}
+
+/// Where the rule is `given`, the header `Idempotency-Key` is the dedup key, and nothing else.
+pub(super) fn call_of(publish: &Publish, known: &PublishInputs<'_>) -> Option<Call> {
+    let is_key_given = known.state.settings().dedup_key().is_some_and(KeyRule::is_given);
+    let is_dedup_key = is_key_given && publish.given.idempotency_key.is_some();
+    publish.given.call.filter(|_| !is_dedup_key)
+}
+
+/// Whether an earlier try of the call may have been stored, and forgotten since.
+fn may_be_forgotten(call: Call, publish: &Publish, known: &PublishInputs<'_>) -> bool {
+    let Some(message) = publish.messages.first().filter(|_| call.is_repeat()) else {
+        return false;
+    };
+    let waited_ns = known.now.get().saturating_sub(message.published_at.get());
+    let age_ns = waited_ns.saturating_add(u64::from(call.repeat_ms) * 1_000_000 + AGE_MARGIN_NS);
+    let forgotten_until = known.state.calls().forgotten_until().get();
+    forgotten_until > 0 && known.clock.get().saturating_sub(age_ns) <= forgotten_until
+}
+
+impl AdmittedCalls {
+    /// Tells the node's budget how many ids the state has.
+    pub(super) fn report(&mut self, count: u64, budget: &SharedBudget) {
+        self.is_full = budget.report(&mut self.share, count) <= count;
+    }
+
+    /// The verdict on a call that was stored before.
+    pub(super) fn verdict_on_repeat(
+        &self,
+        call: Call,
+        publish: &Publish,
+        known: &PublishInputs<'_>,
+    ) -> Option<Verdict> {
+        let admitted = self.firsts.get(&call.id).copied();
+        let first = admitted.or(known.state.calls().first_of(call.id))?;
+        let receipt = Receipt::Checked {
+            id: known.id(first),
+            duplicates: u32::try_from(publish.messages.len()).unwrap_or(u32::MAX),
+        };
+        Some(Verdict {
+            events: vec![self.event(call.id, first, true)],
+            ..Verdict::only(Ok(receipt))
+        })
+    }
+
+    /// The refusal of a repeat that might be stored twice, because not all of its messages have a dedup key.
+    pub(super) fn refusal(
+        call: Call,
+        publish: &Publish,
+        receipt: &Receipt,
+        known: &PublishInputs<'_>,
+    ) -> Option<Verdict> {
+        let is_decided = matches!(receipt, Receipt::Checked { .. });
+        (!is_decided && may_be_forgotten(call, publish, known)).then(|| Verdict::only(Err(PublishError::CallForgotten)))
+    }
+
+    /// Admits a call whose new messages begin at `begin`. Returns the event that goes with them.
+    pub(super) fn add(&mut self, call: Call, first: Seq, begin: Seq) -> Event {
+        self.firsts.insert(call.id, first);
+        self.in_order.push_back((call.id, begin));
+        self.event(call.id, first, call.is_repeat())
+    }
+
+    const fn event(&self, id: u128, first: Seq, is_repeat: bool) -> Event {
+        Event::Call(StoredCall {
+            id,
+            first,
+            is_repeat,
+            replaces_oldest: self.is_full,
+        })
+    }
+
+    pub(super) fn forget_below(&mut self, end: Seq) {
+        while let Some((id, _)) = self.in_order.pop_front_if(|(_, begin)| *begin < end) {
+            self.firsts.remove(&id);
+        }
+    }
+
+    pub(super) fn forget_from(&mut self, first: Seq) {
+        while let Some((id, _)) = self.in_order.pop_back_if(|(_, begin)| *begin >= first) {
+            self.firsts.remove(&id);
+        }
+    }
+}

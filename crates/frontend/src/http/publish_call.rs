@@ -1,0 +1,82 @@
+//! POST /publish, which the libraries use: no key or header is in the URL, and a call stores its messages once.
+
+use nsquorum_admin::topic_argument;
+use nsquorum_api::{ErrorCode, Id};
+use nsquorum_broker::{MANY_MESSAGES, PublishError, Receipt, publish_bytes};
+use nsquorum_environment::run_long;
+use nsquorum_http::{BodyError, HttpError, Reply, Request};
+use nsquorum_protocol::{Call, CallBody, GivenKeys, Headers, InvalidCall, InvalidKeys};
+use serde::Serialize;
+
+use super::bodies::ArrivedBody;
+use super::publish::publish_error;
+use super::{HttpFrontend, HttpResult, query, refusal};
+
+/// What a body may have beside the bodies of its messages: their headers, encoded as in a URL, and their keys.
+const OVERHEAD_BYTES_MAX: usize = 4 * Headers::BATCH_BYTES_MAX;
+
+#[derive(Serialize)]
+struct Published {
+    /// Whether the call's id was checked.
+    once: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<Id>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    duplicates: Option<u32>,
+}
+
+const fn code_of(why: InvalidCall) -> ErrorCode {
+    match why {
+        InvalidCall::Malformed => ErrorCode::InvalidRequest,
+        InvalidCall::Empty(_) => ErrorCode::MsgEmpty,
+        InvalidCall::MessageTooBig(_) => ErrorCode::MsgTooBig,
+        InvalidCall::BodyTooBig => ErrorCode::BodyTooBig,
+        InvalidCall::Keys(_, InvalidKeys::Headers(_)) => ErrorCode::InvalidHeader,
+        InvalidCall::Keys(..) => ErrorCode::InvalidKey,
+    }
+}
+
+impl HttpFrontend {
+    pub(super) async fn publish_call(&self, request: &mut Request) -> HttpResult {
+        let topic = topic_argument(&query(request)?, "INVALID_TOPIC")?;
+        let limits = &self.config.limits;
+        let bytes_max = limits.max_body_size.max(limits.max_msg_size) + OVERHEAD_BYTES_MAX;
+        let ArrivedBody { bytes, room } = match self.body(request, bytes_max).await {
+            Ok(body) => body,
+            Err(BodyError::TooLong) => return Err(HttpError::too_large("BODY_TOO_BIG")),
+            Err(BodyError::Broken) => return Err(HttpError::internal("INTERNAL_ERROR")),
+        };
+        let count = CallBody::count_max(&bytes);
+        // The keys of a message that has its own take memory beside their text.
+        let keys_bytes = count * size_of::<GivenKeys>();
+        let admitted = self.admit(room, publish_bytes(bytes.len() + keys_bytes, count)).await;
+        let CallBody { mut given, messages } = match run_long(count >= MANY_MESSAGES, || CallBody::parse(bytes, limits))
+        {
+            Ok(body) => body,
+            Err(why) => {
+                self.note_refusal(request, why);
+                return Ok(refusal(&code_of(why).because(why)));
+            }
+        };
+        let once = self.broker.cluster().has_current_level();
+        let is_repeat = given.call.is_some_and(Call::is_repeat);
+        if !once && !given.each.is_empty() {
+            let why = "the messages of a batch can differ in keys or headers only from feature level 17 on";
+            return Ok(refusal(&ErrorCode::UpgradeNotFinished.because(why)));
+        }
+        given.call = given.call.filter(|_| once);
+        let delay_ms = messages.iter().map(|(_, defer_ms)| *defer_ms).max();
+        self.check_delay(delay_ms.unwrap_or_default(), &topic).await?;
+        let (id, duplicates) = match self.publish(request, (&topic, None, given), messages, admitted).await {
+            Ok(Receipt::Checked { id, duplicates }) => (Some(id), Some(duplicates)),
+            Ok(Receipt::Stored(id)) => (Some(id), None),
+            Ok(_) => (None, None),
+            // Without its id, the message in flight is taken for the call's own, whose answer was lost.
+            Err(PublishError::DuplicateInFlight(id)) if is_repeat && !once && count == 1 => (Some(id), Some(1)),
+            Err(error) => return publish_error(error),
+        };
+        // The cluster gives a forwarded message another id.
+        let id = id.filter(|_| !self.broker.forwards());
+        Reply::serialized(&Published { once, id, duplicates })
+    }
+}
