@@ -111,7 +111,7 @@ class Cluster(contextlib.ExitStack):
 def a_healthy_day(cluster):
     # Retries and deferred messages wait for longer than a channel may be late. The interval is also a scrape's timeout.
     flags = ["--late-after=15s", "--msg-timeout=10s"]
-    cluster.start(3, *flags, channel="max_attempts=3&retry=25s&http_receive=on", interval_s=5)
+    cluster.start(3, *flags, channel="max_attempts=3&retry=25s,1h&http_receive=on", interval_s=5)
     archive, archived, billed, rounds = cluster.consumer(b"archive"), 0, 0, 0
     # No flag shortens the minute for which a channel may have no consumer, as between the requests of an HTTP worker.
     evening = time.monotonic() + 65

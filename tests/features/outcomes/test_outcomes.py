@@ -75,7 +75,7 @@ class Outcomes(unittest.TestCase):
         wait_for("all to be given up", has_given_up_all, pause_s=0.2)
         worker.stop(signal.SIGKILL)
         self.restart_cluster()
-        wait_for("the way in the status", lambda: "given up 50 messages" in self.command("status").stdout)
+        wait_for("the way in the status", lambda: "has dead letters (50)" in self.command("status").stdout)
         self.assertIn("billing: probably given up", self.ask("find", "RE-17"))
         self.assertIn("50 given-up messages redriven", self.ask("dead", "redrive", *GIVEN_UP))
         self.nodes[1].until_serving()
