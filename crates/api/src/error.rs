@@ -145,6 +145,8 @@ pub enum ErrorCode {
     MsgTooBig,
     /// A message has no body.
     MsgEmpty,
+    /// A message's delay is longer than the topic allows.
+    InvalidDefer,
     /// The body is compressed, and would have to be split into lines.
     BodyCompressed,
     /// A rule finds several different values, or an element with children.
@@ -209,7 +211,7 @@ impl ErrorCode {
             | Self::TopicHasSettings => 409,
             Self::KeyReused => 422,
             Self::BodyTooBig | Self::MsgTooBig => 413,
-            Self::MsgEmpty => 400,
+            Self::MsgEmpty | Self::InvalidDefer => 400,
             Self::BodyCompressed => 415,
             Self::TooManySearches => 429,
             Self::Unavailable | Self::TopicFull => 503,

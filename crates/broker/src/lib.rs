@@ -94,5 +94,6 @@ pub use publishing::outages::Outages;
 pub use publishing::publish::{BadMessage, ForwardRefusal, MANY_MESSAGES, PublishError, PublishTicket, Receipt};
 pub use publishing::publisher::Publisher;
 pub use publishing::refused::{FORWARDER_AGENT, Refusals, RefusedPublishes};
+pub use publishing::standstills::Standstills;
 pub use publishing::timeouts::TimedOutPublishes;
 pub use statistics::stats::{ChannelStats, KeyCounts, SubscriptionStats, TopicStats};

@@ -54,6 +54,9 @@ pub enum InvalidCall {
     /// The bodies of several messages are above `--max-body-size`.
     #[error("the bodies together are longer than --max-body-size")]
     BodyTooBig,
+    /// It has more messages than this.
+    #[error("a batch has at most {0} messages")]
+    TooMany(usize),
     /// A message's keys or headers break a rule.
     #[error("{1} (message {0} of the batch)")]
     Keys(usize, InvalidKeys),
@@ -90,6 +93,9 @@ impl CallBody {
     pub fn parse(mut rest: Bytes, limits: &Limits) -> Result<Self, InvalidCall> {
         let id = rest.try_get_u128().map_err(|_| InvalidCall::Malformed)?;
         let (repeat_ms, count) = (number(&mut rest)?, number(&mut rest)? as usize);
+        if count > limits.max_mpub_count() {
+            return Err(InvalidCall::TooMany(limits.max_mpub_count()));
+        }
         let (mut messages, mut keys) = (Vec::new(), Vec::new());
         for place in 1..=count {
             let (defer_ms, text, body) = (number(&mut rest)?, sized(&mut rest)?, sized(&mut rest)?);
@@ -181,6 +187,13 @@ mod tests {
             assert_eq!(parse(wrong).unwrap_err(), InvalidCall::Malformed);
         }
         assert_eq!(parse(encoded(&[])).unwrap_err(), InvalidCall::Malformed);
+    }
+
+    #[test]
+    fn a_call_has_no_more_messages_than_an_mpub() {
+        let count_max = Limits::default().max_mpub_count();
+        let refusal = parse(encoded(&vec![("", "m"); count_max + 1])).unwrap_err();
+        assert_eq!(refusal, InvalidCall::TooMany(count_max));
     }
 
     #[test]

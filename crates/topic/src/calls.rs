@@ -26,6 +26,9 @@ struct Bounds {
     count: usize,
 }
 
+/// With more ids, one that replaces the oldest replaces two, so that its topic gives memory back.
+const SHRINKS_ABOVE: u64 = 256;
+
 /// Says that a call is stored, with this batch or an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredCall {
@@ -157,7 +160,8 @@ impl Calls {
     }
 
     pub(crate) fn record(&mut self, call: StoredCall, now: LogTime) {
-        if call.replaces_oldest {
+        let replaced = if self.count() > SHRINKS_ABOVE { 2 } else { 1 };
+        for _ in (0..replaced).filter(|_| call.replaces_oldest) {
             let forgotten = self.first_tries.forget_oldest();
             let forgotten = forgotten.or_else(|| self.repeats.forget_oldest());
             self.note_forgotten(forgotten);
@@ -251,6 +255,6 @@ mod tests {
         };
         calls.record(replacing, at_ms(3));
         assert_eq!((calls.first_of(1), calls.forgotten_until()), (None, at_ms(2)));
-        assert_eq!(calls.count(), FIRST_TRIES.count as u64);
+        assert_eq!(calls.count(), FIRST_TRIES.count as u64 - 1);
     }
 }

@@ -59,6 +59,7 @@ use crate::publishing::outages::Outages;
 use crate::publishing::publish::{PublishError, PublishResult, PublishTicket};
 use crate::publishing::publisher::Publisher;
 use crate::publishing::spare_room::SpareRoom;
+use crate::publishing::standstills::Standstills;
 use crate::statistics::figures::FigureBoard;
 use crate::statistics::idle_stats::IdleStats;
 use crate::statistics::latency::LatencySettings;
@@ -145,6 +146,7 @@ struct Inner {
     idle_stats: IdleStats,
     audit_topic: Arc<OnceLock<TopicName>>,
     last_lockout: LastLockout,
+    standstills: Standstills,
     host: OnceLock<Arc<Host>>,
 }
 
@@ -192,6 +194,7 @@ impl Broker {
             idle_stats: IdleStats::default(),
             audit_topic: Arc::default(),
             last_lockout: LastLockout::default(),
+            standstills: Standstills::default(),
             host: OnceLock::new(),
         };
         Self {
@@ -323,6 +326,11 @@ impl Broker {
         } else {
             self.send(topic, ClientRequest::Publish(publish));
         }
+    }
+
+    /// They are noticed only while a task watches them.
+    pub fn standstills(&self) -> &Standstills {
+        &self.inner.standstills
     }
 
     /// This node lets no client in at the moment, so the leases over HTTP that it times cost no attempt.

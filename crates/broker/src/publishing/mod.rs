@@ -7,4 +7,5 @@ pub(crate) mod publisher;
 pub(crate) mod refused;
 pub(crate) mod shedding;
 pub(crate) mod spare_room;
+pub(crate) mod standstills;
 pub(crate) mod timeouts;

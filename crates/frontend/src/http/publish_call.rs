@@ -4,7 +4,7 @@ use nsquorum_admin::topic_argument;
 use nsquorum_api::{ErrorCode, Id};
 use nsquorum_broker::{MANY_MESSAGES, PublishError, Receipt, publish_bytes};
 use nsquorum_environment::run_long;
-use nsquorum_http::{BodyError, HttpError, Reply, Request};
+use nsquorum_http::{BodyError, HttpError, Reply, Request, StatusCode};
 use nsquorum_protocol::{Call, CallBody, GivenKeys, Headers, InvalidCall, InvalidKeys};
 use serde::Serialize;
 
@@ -30,13 +30,26 @@ const fn code_of(why: InvalidCall) -> ErrorCode {
         InvalidCall::Malformed => ErrorCode::InvalidRequest,
         InvalidCall::Empty(_) => ErrorCode::MsgEmpty,
         InvalidCall::MessageTooBig(_) => ErrorCode::MsgTooBig,
-        InvalidCall::BodyTooBig => ErrorCode::BodyTooBig,
+        InvalidCall::BodyTooBig | InvalidCall::TooMany(_) => ErrorCode::BodyTooBig,
         InvalidCall::Keys(_, InvalidKeys::Headers(_)) => ErrorCode::InvalidHeader,
         InvalidCall::Keys(..) => ErrorCode::InvalidKey,
     }
 }
 
 impl HttpFrontend {
+    /// A repeat has told its age before it waited for this node.
+    fn with_true_age(&self, mut call: Call) -> Call {
+        if call.is_repeat() {
+            let waited = self
+                .broker
+                .standstills()
+                .wait_max(self.broker.environment().clock.wall());
+            call.repeat_ms = call
+                .repeat_ms
+                .saturating_add(waited.as_millis().try_into().unwrap_or(u32::MAX));
+        }
+        call
+    }
     pub(super) async fn publish_call(&self, request: &mut Request) -> HttpResult {
         let topic = topic_argument(&query(request)?, "INVALID_TOPIC")?;
         let limits = &self.config.limits;
@@ -64,9 +77,17 @@ impl HttpFrontend {
             let why = "the messages of a batch can differ in keys or headers only from feature level 17 on";
             return Ok(refusal(&ErrorCode::UpgradeNotFinished.because(why)));
         }
-        given.call = given.call.filter(|_| once);
-        let delay_ms = messages.iter().map(|(_, defer_ms)| *defer_ms).max();
-        self.check_delay(delay_ms.unwrap_or_default(), &topic).await?;
+        given.call = given.call.filter(|_| once).map(|call| self.with_true_age(call));
+        let delays = messages.iter().map(|(_, defer_ms)| *defer_ms);
+        let (delay_ms, place) = delays.zip(1_usize..).max().unwrap_or_default();
+        if let Err(error) = self.check_delay(delay_ms, &topic).await {
+            let why = format!("the delay is longer than the topic allows (message {place} of the batch)");
+            return if error.status == StatusCode::BAD_REQUEST {
+                Ok(refusal(&ErrorCode::InvalidDefer.because(why)))
+            } else {
+                Err(error)
+            };
+        }
         let (id, duplicates) = match self.publish(request, (&topic, None, given), messages, admitted).await {
             Ok(Receipt::Checked { id, duplicates }) => (Some(id), Some(duplicates)),
             Ok(Receipt::Stored(id)) => (Some(id), None),

@@ -164,6 +164,7 @@ pub(super) fn watch(
         saved_files: 0,
         saved_at: Monotonic::START,
     }));
+    let watching = broker.standstills().clone().watch(Arc::clone(&environment.clock));
     let vitals = move || {
         let source = Arc::clone(&source);
         let environment = environment.clone();
@@ -178,7 +179,7 @@ pub(super) fn watch(
     async move {
         tokio::select! {
             () = stopped.stopped() => {}
-            _ = async { tokio::join!(monitor.run(vitals), expiring) } => {}
+            _ = async { tokio::join!(monitor.run(vitals), expiring, watching) } => {}
         }
     }
 }

@@ -16,6 +16,9 @@ use crate::topic_shared::topic_input::Publish;
 /// clocks.
 const AGE_MARGIN_NS: u64 = 7_000_000_000;
 
+/// A topic has at most so many ids for each that the node has still room for. So a busy one leaves room for the others.
+const SHARE_PER_FREE: u64 = 4;
+
 /// The calls that were admitted, and that the state may not show yet.
 #[derive(Debug, Default)]
 pub(super) struct AdmittedCalls {
@@ -34,21 +37,18 @@ pub(super) fn call_of(publish: &Publish, known: &PublishInputs<'_>) -> Option<Ca
     publish.given.call.filter(|_| !is_dedup_key)
 }
 
-/// Whether an earlier try of the call may have been stored, and forgotten since.
-fn may_be_forgotten(call: Call, publish: &Publish, known: &PublishInputs<'_>) -> bool {
-    let Some(message) = publish.messages.first().filter(|_| call.is_repeat()) else {
-        return false;
-    };
+/// At most so long ago was the first try of a repeat.
+fn age_ns(call: Call, publish: &Publish, known: &PublishInputs<'_>) -> Option<u64> {
+    let message = publish.messages.first().filter(|_| call.is_repeat())?;
     let waited_ns = known.now.get().saturating_sub(message.published_at.get());
-    let age_ns = waited_ns.saturating_add(u64::from(call.repeat_ms) * 1_000_000 + AGE_MARGIN_NS);
-    let forgotten_until = known.state.calls().forgotten_until().get();
-    forgotten_until > 0 && known.clock.get().saturating_sub(age_ns) <= forgotten_until
+    Some(waited_ns.saturating_add(u64::from(call.repeat_ms) * 1_000_000 + AGE_MARGIN_NS))
 }
 
 impl AdmittedCalls {
     /// Tells the node's budget how many ids the state has.
     pub(super) fn report(&mut self, count: u64, budget: &SharedBudget) {
-        self.is_full = budget.report(&mut self.share, count) <= count;
+        let free = budget.report(&mut self.share, count) - count;
+        self.is_full = count >= free.saturating_mul(SHARE_PER_FREE);
     }
 
     /// The verdict on a call that was stored before.
@@ -70,15 +70,19 @@ impl AdmittedCalls {
         })
     }
 
-    /// The refusal of a repeat that might be stored twice, because not all of its messages have a dedup key.
+    /// The refusal of a repeat that might be stored twice, because its id may be forgotten and no dedup keys decide.
     pub(super) fn refusal(
         call: Call,
         publish: &Publish,
         receipt: &Receipt,
         known: &PublishInputs<'_>,
     ) -> Option<Verdict> {
-        let is_decided = matches!(receipt, Receipt::Checked { .. });
-        (!is_decided && may_be_forgotten(call, publish, known)).then(|| Verdict::only(Err(PublishError::CallForgotten)))
+        let age_ns = age_ns(call, publish, known)?;
+        let forgotten_until = known.state.calls().forgotten_until().get();
+        let may_be_forgotten = forgotten_until > 0 && known.clock.get().saturating_sub(age_ns) <= forgotten_until;
+        let is_in_window = u128::from(age_ns) < known.state.settings().dedup_window().as_nanos();
+        let is_decided = is_in_window && matches!(receipt, Receipt::Checked { .. });
+        (may_be_forgotten && !is_decided).then(|| Verdict::only(Err(PublishError::CallForgotten)))
     }
 
     /// Admits a call whose new messages begin at `begin`. Returns the event that goes with them.

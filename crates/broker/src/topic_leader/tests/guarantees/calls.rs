@@ -4,7 +4,7 @@ use nsquorum_api::Id;
 use nsquorum_protocol::Call;
 
 use super::rig::{DEDUP, Rig, checked};
-use crate::limits::shared_budget::SharedBudget;
+use crate::limits::shared_budget::{BudgetShare, SharedBudget};
 use crate::publishing::publish::{PublishError, PublishResult, Receipt};
 
 impl Rig {
@@ -51,7 +51,12 @@ fn a_first_try_that_comes_an_hour_after_its_repeat_stores_nothing() {
 
 #[test]
 fn an_idle_topic_forgets_and_then_leaves_an_old_repeat_to_its_dedup_key() {
-    for (settings, expected) in [("", Err(PublishError::CallForgotten)), (DEDUP, checked(1, 1))] {
+    let short_window = format!("{DEDUP}&dedup_window=1m");
+    for (settings, expected) in [
+        ("", Err(PublishError::CallForgotten)),
+        (&short_window, Err(PublishError::CallForgotten)),
+        (DEDUP, checked(1, 1)),
+    ] {
         let mut rig = Rig::new(settings);
         rig.call(1, 0, "a").unwrap();
         rig.pass_ms(121_000);
@@ -59,6 +64,21 @@ fn an_idle_topic_forgets_and_then_leaves_an_old_repeat_to_its_dedup_key() {
         assert_eq!(rig.call(1, 121_000, "a"), expected);
         rig.call(2, 1000, "b").unwrap();
         assert_eq!(rig.stored(), "a b");
+    }
+}
+
+#[test]
+fn a_busy_topic_leaves_room_for_its_neighbour_and_gives_ids_back() {
+    let (mut rig, budget) = (Rig::new(""), SharedBudget::new(500, 0));
+    rig.roles.set_calls_budget(budget.clone());
+    rig.lead_again();
+    let mut neighbour = BudgetShare::default();
+    for (ids, of_neighbour, kept) in [(0..500, 0, 399..=400), (500..700, 100, 319..=320)] {
+        assert!(budget.report(&mut neighbour, of_neighbour) >= 100);
+        for id in ids {
+            rig.call(id, 0, &format!("m{id}")).unwrap();
+        }
+        assert!(kept.contains(&rig.group.state.calls().count()));
     }
 }
 
