@@ -19,6 +19,8 @@ const (
 	settleTimeout     = time.Minute
 	lastReportTimeout = time.Second
 	advisedSettings   = "http_receive=on max_attempts=30"
+	// The least time that a node lets a message wait after the action later.
+	laterDelayMin = time.Second
 )
 
 // An item asks a node to do one thing with one delivery.
@@ -123,7 +125,10 @@ func (c *channel) settle(ctx context.Context, items []item) {
 	case isRefused(err) && items[0].Action == "later":
 		// A node of 0.6.0 lacks this action.
 		c.log.Error("cannot put back a message, so it is retried", "id", items[0].job.identity.id, "error", err)
-		items[0].Action, items[0].Delay = "retry", ""
+		items[0].Action = "retry"
+		if delay, _ := time.ParseDuration(items[0].Delay); delay < laterDelayMin {
+			items[0].Delay = durationText(laterDelayMin)
+		}
 		c.settle(ctx, items)
 	default:
 		c.log.Error("cannot settle messages, which may repeat", "count", len(items), "error", err)

@@ -21,7 +21,10 @@ const (
 	hungAfter = 15 * time.Minute
 )
 
-var errClosed = errors.New("the handler was cancelled when its worker was closed")
+var (
+	errClosed   = errors.New("the handler was cancelled when its worker was closed")
+	errSeenLoss = errors.New("the handler returned after it had seen that its lease was lost")
+)
 
 // An identity is what all deliveries of a message share. The id alone is not enough, because another cluster reuses it.
 type identity struct {
@@ -41,6 +44,8 @@ type job struct {
 	// Whether the handler has ever asked if its context has ended.
 	hasListened atomic.Bool
 	beganAt     time.Time
+	// A copy, because the handler may change its message.
+	isLastAttempt bool
 
 	// The worker's lock guards these fields.
 	lease     lease
@@ -50,6 +55,8 @@ type job struct {
 	isOverdue    bool
 	isGivenBack  bool
 	isLossLogged bool
+	// Whether IsLeaseLost has ever returned true.
+	hasSeenLoss bool
 }
 
 // A handlerContext notes whether the handler can have seen its end.
@@ -77,9 +84,18 @@ func (c handlerContext) Value(key any) any {
 	return value
 }
 
-// mayFinish is false for a handler that may leave its work undone, because it was cancelled.
+// mayFinish is false for a handler that may leave its work undone, because it was cancelled or has lost its lease.
 func (j *job) mayFinish() bool {
+	if j.hasSeenLoss {
+		return false
+	}
 	return j.ctx.Err() == nil || (errors.Is(j.ctx.Err(), context.Canceled) && !j.isOverdue && !j.hasListened.Load())
+}
+
+// mayTakeOver says whether the running handler can serve a repeated delivery too. A handler that may give up would
+// spend the new attempt, and IsLastAttempt cannot change while the handler may read it.
+func (j *job) mayTakeOver(repeated delivery) bool {
+	return j.isRunning && j.ctx.Err() == nil && !j.hasSeenLoss && j.isLastAttempt == repeated.IsLastAttempt
 }
 
 func (j *job) seemsHung() bool {
@@ -159,6 +175,9 @@ func (w *Worker) endJob(j *job, result item, err error, details []any) (item, er
 	if err == nil && j.mayFinish() {
 		result.Action = "finish"
 		return result, nil
+	}
+	if err == nil && j.ctx.Err() == nil {
+		err = errSeenLoss
 	}
 	if result.Action == "" {
 		result.Action = "retry"

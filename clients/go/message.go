@@ -48,6 +48,7 @@ func (m *Message) Header(name string) string {
 
 // IsLeaseLost says whether another worker may have the message by now. It is also true while no node has confirmed the
 // lease for its whole length. That doubt alone does not end the handler's context, because a renewal may yet succeed.
+// Once it has returned true, the handler may have given up, so even nil retries the message.
 func (m *Message) IsLeaseLost() bool { return m.isLeaseLost != nil && m.isLeaseLost() }
 
 // Retry is an error with which a handler uses up this attempt. It may be wrapped.

@@ -78,7 +78,7 @@ func (w *Worker) exchange(reserved int, settled []item, deliveries []delivery) {
 func (w *Worker) take(delivered delivery) {
 	key := identity{delivered.ID, delivered.Timestamp.UnixNano(), sha256.Sum256(delivered.Body)}
 	lease := w.newLease(delivered.Receipt, delivered.leasedAt, w.channel.lease)
-	if known := w.newest[key]; known != nil && known.isRunning && known.mayFinish() {
+	if known := w.newest[key]; known != nil && known.mayTakeOver(delivered) {
 		known.lease = lease
 		return
 	}
@@ -91,6 +91,7 @@ func (w *Worker) take(delivered delivery) {
 		return
 	}
 	j.beganAt = time.Now()
+	j.isLastAttempt = delivered.IsLastAttempt
 	if w.options.HandlerTimeout > 0 {
 		j.overdueAt = j.beganAt.Add(w.options.HandlerTimeout)
 		j.ctx, j.cancel = context.WithDeadline(j.ctx, j.overdueAt)
@@ -100,7 +101,9 @@ func (w *Worker) take(delivered delivery) {
 	j.message.isLeaseLost = func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return j.lease.hasEnded()
+		isLost := j.lease.hasEnded()
+		j.hasSeenLoss = j.hasSeenLoss || isLost
+		return isLost
 	}
 	j.isRunning = true
 	w.spawn(func() { w.handle(j) })

@@ -106,9 +106,9 @@ class Client:
     def publish_batch(self, topic, bodies, **options):
         return self.driver.begin("publish_batch", client=self.name, topic=topic, bodies=bodies, **options).take()
 
-    def publish_messages(self, topic, messages):
+    def publish_messages(self, topic, messages, **options):
         """A batch whose messages each have a `body`, and the options of `publish`."""
-        return self.driver.begin("publish_messages", client=self.name, topic=topic, messages=messages).take()
+        return self.driver.begin("publish_messages", client=self.name, topic=topic, messages=messages, **options).take()
 
     def worker(self, topic, **options):
         return Worker(self, "work", topic, options)
@@ -132,6 +132,9 @@ class Worker(Mailbox):
 
     def is_lease_lost(self, message):
         return self.driver.do("lease", delivery=message.delivery).is_lost
+
+    def is_last_attempt(self, message):
+        return self.driver.do("attempt", delivery=message.delivery).is_last
 
     def is_cancelled(self, message):
         return self.driver.do("cancelled", delivery=message.delivery).is_cancelled

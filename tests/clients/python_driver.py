@@ -1,6 +1,7 @@
 """Carries out the commands of drivers.py with the Python library: python_driver.py python|asyncio [traced]."""
 
 import asyncio
+import builtins
 import dataclasses
 import inspect
 import json
@@ -68,9 +69,9 @@ def publish_batch(client, topic, bodies, **options):
     return dataclasses.asdict(result_of(objects[client].publish_batch(topic, bodies, **options)))
 
 
-def publish_messages(client, topic, messages):
+def publish_messages(client, topic, messages, **options):
     outgoing = [nsquorum.Outgoing(**message | {"body": message["body"].encode("latin-1")}) for message in messages]
-    return dataclasses.asdict(result_of(objects[client].publish_batch(topic, outgoing)))
+    return dataclasses.asdict(result_of(objects[client].publish_batch(topic, outgoing, **options)))
 
 
 def make_worker(client, name, topic, channel, handler=None, **options):
@@ -150,6 +151,11 @@ def obey(action, reason="", delay=None, cause=None):
             raise nsquorum.Retry(delay, reason)
         case "later":
             raise nsquorum.Later(delay, reason)
+        case "wrapped later":
+            inner = builtins.ExceptionGroup("inner", [nsquorum.Later(delay, reason)])
+            raise builtins.ExceptionGroup("outer", [nsquorum.Later(), inner])
+        case "later and failure":
+            raise builtins.ExceptionGroup("both", [nsquorum.Later(delay), ValueError(reason)])
         case "false":
             return False
         case "bury":
@@ -164,6 +170,10 @@ def settle(delivery, **verdict):
 
 def lease(delivery):
     return {"is_lost": objects[delivery].is_lease_lost}
+
+
+def attempt(delivery):
+    return {"is_last": objects[delivery].is_last_attempt}
 
 
 def header(delivery, name):

@@ -27,6 +27,12 @@ def until_sent(proxy, action, after):
     return wait_for(f"a request to {action}", find)[0]
 
 
+def deliver_again(cluster, topic, proxy):
+    """Ends the first delivery at the node, at the cost of an attempt."""
+    items = [{"receipt": proxy.deliveries()[0]["receipt"], "action": "retry", "delay": "0s"}]
+    cluster.request("POST", "/settle", body=json.dumps({"items": items}).encode(), topic=topic, channel="billing")
+
+
 class Leases(unittest.TestCase):
     @with_each_library
     def test_a_running_message_that_comes_again_starts_no_handler_and_gives_its_receipt(self, driver, cluster):
@@ -105,7 +111,7 @@ class Leases(unittest.TestCase):
         worker.stop_after()
 
     @with_each_library
-    def test_a_lost_lease_is_logged_once_and_a_return_finishes_unless_it_was_cancelled(self, driver, cluster):
+    def test_a_lost_lease_is_logged_once_and_a_return_after_seeing_the_loss_is_a_failure(self, driver, cluster):
         topic = cluster.new_topic(SLOW_RETRIES)
         cluster.publish(topic, "x")
         proxy = Proxy(cluster, "/", usual_step=lose_leases)
@@ -116,11 +122,66 @@ class Leases(unittest.TestCase):
         self.assertTrue(worker.is_lease_lost(message))
         # The poll that a stop waits for leaves time for more lines.
         proxy.next_request()
+        worker.stop_after(message)
+        self.assertEqual(cluster.states(topic), ["deferred"])
+        self.assertEqual(len(driver.log_lines(*words)), 1)
+
+    @with_each_library
+    def test_a_lost_lease_cancels_only_in_go_where_a_return_after_seeing_that_is_a_failure(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/", usual_step=lose_leases)
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S)
+        message = worker.take()
+        driver.until_logged("lost the lease", message.id, topic)
         is_cancelled = driver.name == "go"
         self.assertEqual(worker.is_cancelled(message), is_cancelled)
         worker.stop_after(message)
         self.assertEqual(cluster.states(topic), ["deferred"] if is_cancelled else [])
-        self.assertEqual(len(driver.log_lines(*words)), 1)
+
+    @with_each_library
+    def test_a_return_after_seeing_an_unconfirmed_lease_is_a_failure(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/", usual_step=failing("extend"))
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S)
+        message = worker.take()
+        wait_for("the end of the lease", lambda: worker.is_lease_lost(message))
+        worker.stop_after(message)
+        self.assertIn("its lease was lost", cluster.unfinished(topic)[0]["failure"]["reason"])
+
+    @with_each_library
+    def test_a_handler_that_may_give_up_does_not_take_over_a_repeat(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/", usual_step=lose_leases)
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S, concurrency=2)
+        first = worker.take()
+        driver.until_logged("lost the lease", first.id, topic)
+        # Go has cancelled the handler, which has not looked yet.
+        if driver.name != "go":
+            self.assertTrue(worker.is_lease_lost(first))
+        proxy.usual_step = with_long_lease
+        deliver_again(cluster, topic, proxy)
+        second = expect(worker.take(), attempts=2)
+        worker.settle(first, "fail", reason="gave up")
+        worker.stop_after(second)
+        self.assertEqual(cluster.unfinished(topic), [])
+
+    @with_each_library
+    def test_a_handler_learns_that_a_repeat_is_the_last_attempt(self, driver, cluster):
+        topic = cluster.new_topic({"max_attempts": "2"})
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/receive")
+        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=2)
+        running = [expect(worker.take(), is_last_attempt=False)]
+        deliver_again(cluster, topic, proxy)
+        # Go cannot change a field that the handler may be reading.
+        if driver.name == "go":
+            running.append(worker.take())
+        wait_for("the last attempt", lambda: worker.is_last_attempt(running[-1]))
+        worker.stop_after(*running)
+        self.assertEqual(cluster.unfinished(topic), [])
 
     @with_each_library
     def test_a_handler_that_has_not_looked_for_a_cancellation_finishes_after_a_lost_lease(self, driver, cluster):

@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 import unittest
 from datetime import datetime
 
@@ -42,18 +43,34 @@ class Working(unittest.TestCase):
         self.assertEqual(len(driver.log_lines("the handler failed", topic)), 1)
 
     @with_each_library
-    def test_later_is_a_retry_on_the_schedule_at_a_node_that_refuses_it(self, driver, cluster):
+    def test_later_is_a_retry_with_its_delay_at_a_node_that_refuses_it(self, driver, cluster):
         def refuse_later(request):
             return node_error(400, "INVALID_REQUEST") if "later" in request.actions() else request.forward()
 
-        topic = cluster.new_topic(SLOW_RETRIES)
-        cluster.publish(topic, "x")
-        proxy = Proxy(cluster, "/settle", usual_step=refuse_later)
-        worker = driver.client(**proxy.settings("billing")).worker(topic)
-        worker.stop_after(worker.take(), action="later", delay=1)
-        [later], [retry] = [json.loads(request.body)["items"] for request in proxy.requests]
-        self.assertEqual([later["delay"], retry["action"], retry.get("delay")], ["1000ms", "retry", None])
-        self.assertEqual(cluster.states(topic), ["deferred"])
+        for delay, expected in [(30, "30000ms"), (0, "1000ms"), (-0.2, "1000ms")]:
+            topic = cluster.new_topic(SLOW_RETRIES)
+            cluster.publish(topic, "x")
+            proxy = Proxy(cluster, "/settle", usual_step=refuse_later)
+            worker = driver.client(**proxy.settings("billing")).worker(topic)
+            worker.stop_after(worker.take(), action="later", delay=delay)
+            [later], [retry] = [json.loads(request.body)["items"] for request in proxy.requests]
+            self.assertEqual([later["action"], retry["action"], retry["delay"]], ["later", "retry", expected])
+            self.assertEqual(json.loads(proxy.requests[1].answer.body)["results"], ["done"])
+
+    @unittest.skipIf(sys.version_info < (3, 11), "Python 3.10 has no ExceptionGroup")
+    @with_each_library
+    def test_a_wrapped_later_counts_unless_it_comes_with_a_failure(self, driver, cluster):
+        cases = [("wrapped later", ["later", "600000ms"])]
+        if driver.name in ("python", "asyncio"):
+            cases.append(("later and failure", ["retry", None]))
+        for action, expected in cases:
+            topic = cluster.new_topic(SLOW_RETRIES)
+            cluster.publish(topic, "x")
+            proxy = Proxy(cluster, "/settle")
+            worker = driver.client(**proxy.settings("billing")).worker(topic)
+            worker.stop_after(worker.take(), action=action, delay=600)
+            [item] = json.loads(proxy.requests[0].body)["items"]
+            self.assertEqual([item["action"], item.get("delay")], expected)
 
     def test_a_python_handler_that_returns_false_has_failed(self):
         cluster = shared_cluster()
@@ -170,7 +187,7 @@ class Working(unittest.TestCase):
             if driver.name == "go":
                 wait_for("the cancellation", lambda: worker.is_cancelled(message))
             worker.stop_after(message)
-            self.assertEqual(len(cluster.unfinished(topic)), 2 if driver.name == "go" else 1)
+            self.assertEqual(len(cluster.unfinished(topic)), 2)
 
         play(self, scene)
 

@@ -35,6 +35,8 @@ EXTENSIONS_PER_LEASE = 3
 # After a failed extension.
 EXTENSION_PAUSE_S = 1
 ADVISED_SETTINGS = "http_receive=on max_attempts=30"
+# The least time that a node lets a message wait after the action `later`.
+LATER_DELAY_MIN_S = 1
 
 Items = list[dict[str, str]]
 
@@ -169,7 +171,8 @@ class Channel:
                 verb = "bury" if first.action == "bury" else "put back"
                 message_id = first.job.message.id
                 log.error("cannot %s message %s of %s, so it is retried: %s", verb, message_id, self.topic, error)
-                yield from self.settle([replace(first, action="retry", delay_s=None)])
+                delay_s = None if first.action == "bury" else max(first.delay_s or 0, LATER_DELAY_MIN_S)
+                yield from self.settle([replace(first, action="retry", delay_s=delay_s)])
             else:
                 log.error("cannot settle %d messages of %s, which may repeat: %s", len(settlements), self.topic, error)
             return

@@ -132,8 +132,8 @@ class Dispatcher:
     def _take(self, message: Message) -> None:
         identity = Identity.of(message)
         known = self._newest.get(identity)
-        if known and known.is_running and not known.is_cancelled:
-            known.message._lease.adopt(message._lease)
+        if known and known.is_running and not known.is_cancelled and not known.message._lease.is_loss_seen:
+            known.message._adopt(message)
             return
         job = Job(message)
         self._held.add(job)

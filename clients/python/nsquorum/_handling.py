@@ -1,8 +1,10 @@
 """Runs a worker's handlers, watches them, and turns each end into a result."""
 
 import asyncio
+import builtins
 import inspect
 import logging
+import sys
 import time
 from collections.abc import AsyncGenerator, Callable, Generator
 from concurrent.futures import Future
@@ -58,11 +60,11 @@ class Handling:
             return Settlement(job, "return")
         except Retry as retry:
             return Settlement(job, "retry", str(retry), retry.delay)
-        except Later as later:
-            return Settlement(job, "later", str(later), later.delay)
         except Bury as bury:
             return Settlement(job, "bury", plain_reason(bury))
         except BaseException as error:
+            if later := later_in(error):
+                return Settlement(job, "later", str(later), later.delay)
             log.exception("the handler failed on message %s of %s", job.message.id, channel.topic)
             # Such as SystemExit.
             if not isinstance(error, Exception | asyncio.CancelledError):
@@ -88,6 +90,8 @@ class Handling:
         # The handler has swallowed the cancellation, and may have left its work undone.
         if job.is_cancelled:
             raise self._timeout_error(job)
+        if job.message._lease.is_loss_seen:
+            raise RuntimeError("the handler returned after it had seen that its lease was lost")
 
     def _timeout_error(self, job: Job) -> TimeoutError:
         if job.is_given_back:
@@ -109,6 +113,15 @@ class Handling:
             if self._can_cancel and job.task:
                 job.is_cancelled = True
                 job.task.cancel()
+
+
+def later_in(error: BaseException) -> Later | None:
+    """The error if it is a `Later`. For a group of only `Later`s, as from a `TaskGroup`, the longest one."""
+    if sys.version_info >= (3, 11) and isinstance(error, builtins.BaseExceptionGroup):
+        laters = [later for member in error.exceptions if (later := later_in(member))]
+        if len(laters) == len(error.exceptions):
+            return max(laters, key=lambda later: later.delay or 0)
+    return error if isinstance(error, Later) else None
 
 
 def check_result(result: object) -> None:

@@ -42,7 +42,7 @@ class Job:
     def runs_without_lease(self) -> bool:
         """A lease that no node has answered for may still be held. But none is asked about an overdue handler's."""
         is_end_final = self.is_overdue or self.message._lease.is_end_final
-        return self.is_running and is_end_final and self.message.is_lease_lost
+        return self.is_running and is_end_final and self.message._lease.has_ended()
 
     def seems_hung(self) -> bool:
         is_long = self.overdue_at == math.inf and time.monotonic() >= self.began_at + HUNG_AFTER_S

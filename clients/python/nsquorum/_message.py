@@ -4,7 +4,7 @@ import math
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from ._durations import Duration, seconds
@@ -17,6 +17,11 @@ class Lease:
     extend_at: float = math.inf
     is_end_final: bool = False
     """A node has answered that the lease is lost, or has reached its limit."""
+    is_loss_seen: bool = False
+    """`is_lease_lost` has been true, so the handler may have given up."""
+
+    def has_ended(self) -> bool:
+        return time.monotonic() >= self.ends_at
 
     def adopt(self, newer: "Lease") -> None:
         self.receipt = newer.receipt
@@ -64,8 +69,15 @@ class Message:
 
     @property
     def is_lease_lost(self) -> bool:
-        """Whether another worker may have the message by now. To give up, raise: returning still finishes it."""
-        return time.monotonic() >= self._lease.ends_at
+        """Whether another worker may have the message by now. Once this was true, even returning retries it."""
+        is_lost = self._lease.has_ended()
+        if is_lost:
+            self._lease.is_loss_seen = True
+        return is_lost
+
+    def _adopt(self, repeated: "Message") -> None:
+        self._lease.adopt(repeated._lease)
+        object.__setattr__(self, "is_last_attempt", repeated.is_last_attempt)
 
 
 class Postponement(Exception):
@@ -84,6 +96,12 @@ class Retry(Postponement):
 
 class Later(Postponement):
     """Raise it in a handler to put the message back for at least `delay`. That spends no attempt."""
+
+    def __init__(self, delay: Duration | None = None, reason: str = "") -> None:
+        if isinstance(delay, timedelta):
+            delay = delay.total_seconds()
+        # The time until a deadline is negative once that has passed.
+        super().__init__(None if delay is None else max(delay, 0), reason)
 
 
 class Bury(Exception):

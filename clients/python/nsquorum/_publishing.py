@@ -9,6 +9,7 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 from . import _tracing
 from ._durations import Duration, milliseconds, seconds
 from ._http import CALL_ID_BYTES, Request, Response, Steps, encode_query
+from ._message import Headers
 from ._outcomes import Published, PublishedBatch, Refused, Unavailable
 from ._retries import Call
 
@@ -80,7 +81,9 @@ def in_batch(given: bytes | str | Outgoing, order_key: str | None, headers: Mapp
         return Outgoing(given, order_key=order_key, headers=headers)
     if given.order_key is not None:
         order_key = given.order_key
-    return replace(given, order_key=order_key, headers={**(headers or {}), **(given.headers or {})})
+    own = Headers(checked_texts(given.headers or {}))
+    inherited = {name: value for name, value in (headers or {}).items() if name not in own}
+    return replace(given, order_key=order_key, headers=inherited | own)
 
 
 def u32(number: int) -> bytes:

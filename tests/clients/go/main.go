@@ -134,6 +134,8 @@ func carryOut(c command) (fields, error) {
 		return nil, nil
 	case "lease":
 		return fields{"is_lost": find[*delivery](c.Delivery).message.IsLeaseLost()}, nil
+	case "attempt":
+		return fields{"is_last": find[*delivery](c.Delivery).message.IsLastAttempt}, nil
 	case "cancelled":
 		return fields{"is_cancelled": find[*delivery](c.Delivery).ctx.Err() != nil}, nil
 	case "header":

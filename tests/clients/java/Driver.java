@@ -16,6 +16,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
@@ -116,6 +117,7 @@ class Driver {
             case "cancelled" -> answer.put("is_cancelled", interruptedDeliveries.contains(command.delivery));
             case "settle" -> verdicts.get(command.delivery).complete(command);
             case "lease" -> answer.put("is_lost", messages.get(command.delivery).isLeaseLost());
+            case "attempt" -> answer.put("is_last", messages.get(command.delivery).isLastAttempt());
             case "hold_log" -> holdLog(command);
             case "stop" -> workers.get(command.name).stop();
             default -> throw new IllegalArgumentException(what);
@@ -202,6 +204,8 @@ class Driver {
             case "fail" -> throw failure(verdict);
             case "retry" -> throw new Retry(duration(verdict.delay), verdict.reason);
             case "later" -> throw new Later(duration(verdict.delay), verdict.reason);
+            case "wrapped later" ->
+                    throw new ExecutionException(new CompletionException(new Later(duration(verdict.delay))));
             case "bury" -> throw new Bury(verdict.reason);
             case "exit" -> System.exit(3);
             default -> verdicts.remove(delivery);

@@ -9,12 +9,13 @@ import java.util.Comparator;
 import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.zip.CRC32C;
 
 /**
  * A message from {@code /receive}. The checksum stands for the body in comparisons, because a handler can change the
- * array. The lease is replaced if the message comes again while its handler runs.
+ * array. The lease and {@code lastAttempt} are replaced if the message comes again while its handler runs.
  */
 record Delivery(
         byte[] body,
@@ -22,12 +23,13 @@ record Delivery(
         String id,
         Instant timestamp,
         int attempts,
-        boolean isLastAttempt,
+        AtomicBoolean lastAttempt,
         Map<String, String> headers,
         Optional<String> dedupKey,
         Optional<String> orderKey,
         Node node,
-        AtomicReference<Lease> lease)
+        AtomicReference<Lease> lease,
+        AtomicBoolean lossSeen)
         implements Message {
 
     static Delivery read(JsonObject item, Node node, long leasedAt, long leaseMs) {
@@ -46,12 +48,13 @@ record Delivery(
                 item.get("id").getAsString(),
                 Instant.parse(item.get("timestamp").getAsString()),
                 item.get("attempts").getAsInt(),
-                item.has("last_attempt") && item.get("last_attempt").getAsBoolean(),
+                new AtomicBoolean(item.has("last_attempt") && item.get("last_attempt").getAsBoolean()),
                 Collections.unmodifiableMap(headers),
                 Optional.ofNullable(item.get("dedup_key")).map(JsonElement::getAsString),
                 Optional.ofNullable(item.get("order_key")).map(JsonElement::getAsString),
                 node,
-                new AtomicReference<>(new Lease(item.get("receipt").getAsString(), leasedAt, leaseMs)));
+                new AtomicReference<>(new Lease(item.get("receipt").getAsString(), leasedAt, leaseMs)),
+                new AtomicBoolean());
     }
 
     /** The id alone is not enough, because another cluster at the same address reuses it. */
@@ -60,8 +63,17 @@ record Delivery(
     }
 
     @Override
+    public boolean isLastAttempt() {
+        return lastAttempt.get();
+    }
+
+    @Override
     public boolean isLeaseLost() {
-        return lease.get().mayBeLost();
+        boolean isLost = lease.get().mayBeLost();
+        if (isLost) {
+            lossSeen.set(true);
+        }
+        return isLost;
     }
 
     /** Keeps the contents out of logs. */

@@ -1,5 +1,7 @@
 package nsquorum;
 
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeoutException;
 
 /** Runs a worker's handler in a span, and turns the way it ends into a settlement. */
@@ -10,14 +12,21 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) 
             return new Settlement(job, Settlement.Action.FINISH, null);
         } catch (Bury bury) {
             return new Settlement(job, Settlement.Action.BURY, bury);
-        } catch (Later later) {
-            return new Settlement(job, Settlement.Action.LATER, later);
         } catch (Retry retry) {
             return new Settlement(job, Settlement.Action.RETRY, retry);
         } catch (Throwable error) {
+            if (unwrapped(error) instanceof Later later) {
+                return new Settlement(job, Settlement.Action.LATER, later);
+            }
             Log.error(error, "the handler failed on message %s of %s", job.delivery().id(), settings.topic());
             return new Settlement(job, Settlement.Action.RETRY, error);
         }
+    }
+
+    /** What a task has thrown, without the exceptions that futures put around it. */
+    private static Throwable unwrapped(Throwable error) {
+        boolean isWrapper = error instanceof CompletionException || error instanceof ExecutionException;
+        return isWrapper ? unwrapped(error.getCause()) : error;
     }
 
     private void runInSpan(Job job) throws Exception {
@@ -48,6 +57,9 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) 
         // A handler that was interrupted may have skipped its work.
         if (job.isOverdue()) {
             throw new TimeoutException("the handler ran longer than " + settings.handlerTimeoutMs() + " ms");
+        }
+        if (job.delivery().lossSeen().get()) {
+            throw new IllegalStateException("the handler returned after it had seen that its lease was lost");
         }
     }
 }

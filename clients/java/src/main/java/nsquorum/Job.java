@@ -40,10 +40,11 @@ final class Job {
 
     /** Takes over the lease of a repeated delivery, and returns whether the running handler serves for both. */
     synchronized boolean adopt(Delivery repeated) {
-        if (hasEnded || isOverdue() || !delivery.isSameMessage(repeated)) {
+        if (hasEnded || isOverdue() || delivery.lossSeen().get() || !delivery.isSameMessage(repeated)) {
             return false;
         }
         delivery.lease().set(repeated.lease().get());
+        delivery.lastAttempt().set(repeated.isLastAttempt());
         return true;
     }
 

@@ -17,6 +17,7 @@ public final class Later extends RuntimeException {
     /** The message waits at least for the delay, and operators see the reason. */
     public Later(Duration delay, String reason) {
         super(Objects.requireNonNullElse(reason, ""));
-        delayMs = Time.milliseconds("delay", delay);
+        // The time until a deadline is negative once that has passed.
+        delayMs = delay.isNegative() ? 0 : Time.milliseconds("delay", delay);
     }
 }

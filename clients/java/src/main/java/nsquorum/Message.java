@@ -40,6 +40,6 @@ public interface Message {
     /** Present if the topic has found or was given one. */
     Optional<String> orderKey();
 
-    /** Whether another worker may have the message by now. To give up, throw: returning still finishes it. */
+    /** Whether another worker may have the message by now. Once this was true, even returning retries it. */
     boolean isLeaseLost();
 }
