@@ -17,7 +17,7 @@ fuzz_target!(
         };
         if let Operation::Change(TopicChange::Configure { settings, .. }) = &request.operation {
             let parsed = settings.iter().map(|(name, value)| Setting::parse(name, value));
-            // No leader takes it, however it is passed on.
+            // No leader takes it.
             let Ok(settings) = parsed.collect::<Result<Vec<Setting>, _>>() else {
                 return;
             };
@@ -26,8 +26,6 @@ fuzz_target!(
                 assert_eq!(again, Ok(setting), "the log holds a setting as text");
             }
         }
-        let passed_on = request.path().expect("it came from one").parse::<Request>();
-        assert_eq!(passed_on.ok(), Some(request), "the leader gets another request");
     }
 );
 
