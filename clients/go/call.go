@@ -33,6 +33,8 @@ type call struct {
 	// It is nil for a publish.
 	contact *contact
 
+	// How many more requests a forwarding node must refuse. Its OK means one disk, so it only gets what all others fail.
+	seekingLeft int
 	// When the first attempt began whose outcome is unknown.
 	unknownSince time.Time
 	triedNode    *node
@@ -46,7 +48,10 @@ func (c *call) ask(ctx context.Context, req request, read func(*response) error)
 	if err := ctx.Err(); err != nil {
 		return &Unavailable{"NO_ANSWER", "the request was not sent: " + err.Error(), c.mayBeStored(), err}
 	}
-	target := c.cluster.firstFor(req.query.Get("topic"))
+	target, isSought := c.cluster.firstFor(req.query.Get("topic"))
+	if isSought {
+		c.seekingLeft = len(c.cluster.nodes)
+	}
 	denying := map[*node]bool{}
 	// The times that nodes have named with Retry-After.
 	awayUntil := map[*node]time.Time{}
@@ -56,6 +61,10 @@ func (c *call) ask(ctx context.Context, req request, read func(*response) error)
 	for attempts := 1; ; attempts++ {
 		token := c.cluster.token.get()
 		failed := c.attempt(ctx, target, token, req, read, attempts > 1)
+		for failed != nil && failed.kind == forwarding {
+			target = c.cluster.after(target)[0]
+			failed = c.attempt(ctx, target, token, req, read, attempts > 1)
+		}
 		if failed == nil {
 			c.budget.noteSuccess()
 			return nil
@@ -102,8 +111,13 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	if c.mayBeStored() && req.path == publishPath {
 		setAge(req.body, time.Since(c.unknownSince))
 	}
+	headers, isSeeking := names.headers(), c.seekingLeft > 0
+	if isSeeking {
+		c.seekingLeft--
+		headers += "X-NSQ-Seeks-Leader: true\r\n"
+	}
 	silence := req.wait + silenceMax + time.Duration(len(req.body))*silencePerByte
-	answer, failed := target.send(ctx, req.encode(target.authority, token, names.headers()), silence)
+	answer, failed := target.send(ctx, req.encode(target.authority, token, headers), silence)
 	if failed == nil {
 		if answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer) == nil {
 			c.cluster.noteAnswer(req.query.Get("topic"), target, answer, isRetry)
@@ -113,6 +127,10 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 			return nil
 		}
 		failed = failureOfResponse(req.path, answer)
+		if isSeeking && failed.code == "FORWARDING_NODE" {
+			c.cluster.noteFailure(target, forwarding)
+			return &failure{kind: forwarding}
+		}
 		if failed.kind != refused && !clusterWideCodes[failed.code] {
 			target.leave(answer.address)
 		}

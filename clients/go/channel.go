@@ -44,6 +44,7 @@ type delivery struct {
 type channelAnswer struct {
 	Messages []delivery
 	Durable  bool
+	Prefetch bool
 	Results  []string
 	Cut      []struct {
 		Item    int
@@ -62,6 +63,10 @@ type channel struct {
 	budget budget
 	// Whether the latest poll's leases are in the log. Only such a node takes results together with a poll.
 	isDurable atomic.Bool
+	// Whether the latest answer with messages has allowed the worker to fetch ahead.
+	allowsPrefetch atomic.Bool
+	// The nanoseconds of the latest answered request with results.
+	roundTrip atomic.Int64
 }
 
 func (c *channel) newCall() *call {
@@ -184,6 +189,12 @@ func (c *channel) ask(ctx context.Context, call *call, items []item, count int) 
 	})
 	if err == nil && count > 0 {
 		c.isDurable.Store(result.Durable)
+	}
+	if len(result.Messages) > 0 {
+		c.allowsPrefetch.Store(result.Prefetch)
+	}
+	if err == nil && len(items) > 0 && items[0].Action != "extend" {
+		c.roundTrip.Store(int64(time.Since(call.triedAt)))
 	}
 	// A late answer may have waited in the network while its leases ran.
 	leasedAt := call.triedAt.Add(smaller(time.Since(call.triedAt), req.wait))

@@ -29,7 +29,10 @@ type Config struct {
 	CertFile, KeyFile string
 	// Timeout bounds a publish with all its retries, also if its context lasts longer. The default is 30 s.
 	Timeout time.Duration
-	// PreferLeader moves each topic's requests to the node that leads the topic, where they cost the cluster least.
+	// StayWithNode keeps all requests at the node that answers. By default, each topic's requests move to the node that
+	// leads the topic, where they cost the cluster least.
+	StayWithNode bool
+	// Deprecated: PreferLeader has no effect, because it is the default.
 	PreferLeader bool
 	// Logger gets warnings and errors. The default is the standard logger of the package log.
 	Logger Logger

@@ -10,7 +10,7 @@ const (
 	searchesMax = 1024
 	// The pause after a round in vain, because the leader may not be among the nodes.
 	searchPause = time.Minute
-	// How long searches skip a node that has failed. Each request to a hanging node waits for seconds.
+	// How long searches skip a node that forwards or has failed. Each request to a hanging node waits for seconds.
 	skipFailedFor = time.Minute
 )
 
@@ -19,7 +19,7 @@ type cluster struct {
 	nodes        []*node
 	token        *token
 	log          Logger
-	preferLeader bool
+	stayWithNode bool
 
 	mu           sync.Mutex
 	preferred    *node
@@ -45,7 +45,7 @@ func newCluster(config Config) (*cluster, error) {
 		return nil, err
 	}
 	return &cluster{
-		nodes: nodes, token: token, log: config.Logger, preferLeader: config.PreferLeader,
+		nodes: nodes, token: token, log: config.Logger, stayWithNode: config.StayWithNode,
 		preferred: nodes[0], searches: map[string]*search{}, skippedUntil: map[*node]time.Time{},
 	}, nil
 }
@@ -59,13 +59,14 @@ func (c *cluster) after(last *node) []*node {
 	return append(append([]*node{}, c.nodes[index+1:]...), c.nodes[:index+1]...)
 }
 
-func (c *cluster) firstFor(topic string) *node {
+// firstFor also says whether only the search has chosen the node.
+func (c *cluster) firstFor(topic string) (first *node, isSought bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if search := c.searches[topic]; search != nil {
-		return search.node
+		return search.node, search.node != c.preferred
 	}
-	return c.preferred
+	return c.preferred, false
 }
 
 func (c *cluster) noteAnswer(topic string, from *node, answer *response, isRetry bool) {
@@ -74,7 +75,7 @@ func (c *cluster) noteAnswer(topic string, from *node, answer *response, isRetry
 	if isRetry {
 		c.preferred = from
 	}
-	if !c.preferLeader || topic == "" {
+	if c.stayWithNode || topic == "" {
 		return
 	}
 	if c.searches[topic] == nil {
@@ -114,12 +115,11 @@ func (c *cluster) moveOn(search *search) {
 func (c *cluster) noteFailure(failed *node, kind failureKind) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	following := c.after(failed)[0]
-	if c.preferred == failed && kind != denied {
-		c.preferred = following
+	if c.preferred == failed && kind != denied && kind != forwarding {
+		c.preferred = c.after(failed)[0]
 	}
 	c.skippedUntil[failed] = time.Now().Add(skipFailedFor)
-	next := valueOr(c.nextUsable(failed, nil), following)
+	next := valueOr(c.nextUsable(failed, nil), c.after(failed)[0])
 	for _, search := range c.searches {
 		if search.node == failed {
 			search.node = next

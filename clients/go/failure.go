@@ -21,6 +21,8 @@ const (
 	// A token or certificate is wrong, perhaps only at this node.
 	denied
 	notStored
+	// A forwarding node has turned the search for a leader away, and done nothing.
+	forwarding
 	// The request may have been carried out.
 	unknown
 )

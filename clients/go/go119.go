@@ -25,6 +25,13 @@ func smaller[T int | time.Duration](a, b T) T {
 	return b
 }
 
+func larger[T int | time.Duration](a, b T) T {
+	if a > b {
+		return a
+	}
+	return b
+}
+
 // randomNumber avoids math/rand, which gives every process the same numbers in Go 1.19.
 func randomNumber() uint64 {
 	var data [8]byte

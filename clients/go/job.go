@@ -42,13 +42,14 @@ type job struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	// Whether the handler has ever asked if its context has ended.
-	hasListened atomic.Bool
-	beganAt     time.Time
+	hasListened        atomic.Bool
+	arrivedAt, beganAt time.Time
 	// A copy, because the handler may change its message.
 	isLastAttempt bool
 
 	// The worker's lock guards these fields.
 	lease     lease
+	isWaiting bool
 	isRunning bool
 	// It is zero while the handler has no limit.
 	overdueAt    time.Time
@@ -113,7 +114,7 @@ func (w *Worker) handle(j *job) {
 	var ctx context.Context = handlerContext{j.ctx, &j.hasListened}
 	endSpan := func(error) {}
 	if w.tracer != nil {
-		node := w.channel.cluster.firstFor(w.channel.topic)
+		node, _ := w.channel.cluster.firstFor(w.channel.topic)
 		server := net.JoinHostPort(node.host, node.port)
 		ctx, endSpan = w.tracer.StartProcess(ctx, server, w.channel.topic, w.channel.name, j.message)
 	}
@@ -130,9 +131,11 @@ func (w *Worker) handle(j *job) {
 		endSpan(err)
 		if result.Action == "" {
 			w.exchange(0, []item{result}, nil)
-		} else {
-			w.submit(result)
+			return
 		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.submit(result)
 	}()
 	err = w.handler(ctx, j.message)
 	// Unwrapping an error that is a nil pointer can panic, so it must happen before the recover.
@@ -168,6 +171,9 @@ func (w *Worker) endJob(j *job, result item, err error, details []any) (item, er
 	defer w.mu.Unlock()
 	defer j.cancel()
 	j.isRunning = false
+	w.running--
+	w.noteHandlerTime(time.Since(j.beganAt))
+	w.beginWaiting()
 	result.Receipt, result.job = j.lease.receipt, j
 	if j.isGivenBack {
 		return item{job: j}, errClosed

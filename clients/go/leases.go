@@ -82,13 +82,14 @@ func (w *Worker) renew(ctx context.Context, items []item) {
 	}
 }
 
-// watchHandlers cancels the handlers that have lost their leases, and notes those that are overdue. It returns true if
-// overdue handlers keep the worker from working, or from ending.
+// watchHandlers cancels the handlers that have lost their leases, and notes those that are overdue. It gives back the
+// messages that wait for them in vain. It returns true if overdue handlers keep the worker from working, or from ending.
 func (w *Worker) watchHandlers() (isStuck bool) {
 	var lines postponed
 	defer lines.log()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.returnWaiting()
 	hung := 0
 	for j := range w.held {
 		if j.runsWithoutLease() && !j.isLossLogged {

@@ -9,9 +9,9 @@ import (
 // receiveMessages keeps the worker's places filled. It returns once the worker has stopped and holds no message.
 func (w *Worker) receiveMessages(ctx context.Context) {
 	for !w.isStopping() {
-		count := w.reserve(itemsMax)
+		count, _ := w.reserve(0)
 		if count <= 0 {
-			w.waitForChange()
+			w.changed.wait(ctx)
 			continue
 		}
 		deliveries, err := w.channel.receive(ctx, count, w.stopping.Done())
@@ -21,22 +21,26 @@ func (w *Worker) receiveMessages(ctx context.Context) {
 		w.exchange(count, nil, deliveries)
 	}
 	for ctx.Err() == nil && w.holdsMessages() {
-		w.waitForChange()
+		w.changed.wait(ctx)
 	}
 	w.channel.reportUnanswered(ctx)
 }
 
-// waitForChange waits at most for one tick.
-func (w *Worker) waitForChange() {
+// A wakeUp remembers one signal, so that none is lost between a look at the state and the wait.
+type wakeUp chan struct{}
+
+func newWakeUp() wakeUp { return make(wakeUp, 1) }
+
+func (c wakeUp) wait(ctx context.Context) {
 	select {
-	case <-w.changed:
-	case <-w.ended.Done():
+	case <-c:
+	case <-ctx.Done():
 	}
 }
 
-func (w *Worker) signalChange() {
+func (c wakeUp) signal() {
 	select {
-	case w.changed <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -47,13 +51,15 @@ func (w *Worker) holdsMessages() bool {
 	return len(w.held) > 0
 }
 
-// reserve sets free places aside for a poll, and returns how many.
-func (w *Worker) reserve(most int) int {
+// reserve returns how many messages a poll may ask for, if it settles so many itself. It sets the free places among them
+// aside. The worker has a place for each handler, and for each message that it may fetch ahead.
+func (w *Worker) reserve(settling int) (count, reserved int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	count := smaller(most, w.options.Concurrency-len(w.held)-w.reserved)
-	w.reserved += count
-	return count
+	count = smaller(itemsMax, w.options.Concurrency+w.ahead()-len(w.held)-w.reserved+settling)
+	reserved = larger(0, count-settling)
+	w.reserved += reserved
+	return count, reserved
 }
 
 // exchange frees the places of a request that has ended, and fills them with its deliveries. That is one step, so that
@@ -71,27 +77,40 @@ func (w *Worker) exchange(reserved int, settled []item, deliveries []delivery) {
 	for _, delivered := range deliveries {
 		w.take(delivered)
 	}
-	w.signalChange()
+	w.changed.signal()
 }
 
 // take needs the lock.
 func (w *Worker) take(delivered delivery) {
 	key := identity{delivered.ID, delivered.Timestamp.UnixNano(), sha256.Sum256(delivered.Body)}
 	lease := w.newLease(delivered.Receipt, delivered.leasedAt, w.channel.lease)
-	if known := w.newest[key]; known != nil && known.mayTakeOver(delivered) {
+	switch known := w.newest[key]; {
+	case known != nil && known.isWaiting:
+		known.lease, known.message = lease, &delivered.Message
+		return
+	case known != nil && known.mayTakeOver(delivered):
 		known.lease = lease
 		return
 	}
 	j := &job{identity: key, message: &delivered.Message, lease: lease, ctx: valuesOnly{w.stopping}}
 	w.held[j] = true
 	w.newest[key] = j
+	switch {
 	// The poll may be older than the stop.
-	if w.isStopping() {
-		w.spawn(func() { w.submit(item{Receipt: lease.receipt, Action: "return", job: j}) })
-		return
+	case w.isStopping():
+		w.giveBack(j)
+	case w.running < w.options.Concurrency:
+		w.beginJob(j)
+	default:
+		j.isWaiting, j.arrivedAt = true, time.Now()
+		w.waiting = append(w.waiting, j)
 	}
+}
+
+// beginJob needs the lock.
+func (w *Worker) beginJob(j *job) {
 	j.beganAt = time.Now()
-	j.isLastAttempt = delivered.IsLastAttempt
+	j.isLastAttempt = j.message.IsLastAttempt
 	if w.options.HandlerTimeout > 0 {
 		j.overdueAt = j.beganAt.Add(w.options.HandlerTimeout)
 		j.ctx, j.cancel = context.WithDeadline(j.ctx, j.overdueAt)
@@ -106,6 +125,7 @@ func (w *Worker) take(delivered delivery) {
 		return isLost
 	}
 	j.isRunning = true
+	w.running++
 	w.spawn(func() { w.handle(j) })
 }
 
@@ -127,60 +147,7 @@ func (w *Worker) cancelHandlers() (count int) {
 		w.held[givenBack] = true
 		delay := durationText(w.channel.lease)
 		result := item{Receipt: j.lease.receipt, Action: "later", Reason: errClosed.Error(), Delay: delay, job: givenBack}
-		w.spawn(func() { w.submit(result) })
+		w.submit(result)
 	}
 	return count
-}
-
-// submit waits until a request takes the result. The places bound how many results can wait.
-func (w *Worker) submit(result item) {
-	queue := w.failed
-	if result.Action == "finish" || result.Action == "return" {
-		queue = w.succeeded
-	}
-	select {
-	case queue <- result:
-	case <-w.ended.Done():
-	}
-}
-
-func (w *Worker) settleResults(ctx context.Context, queue <-chan item) {
-	for {
-		var items []item
-		select {
-		case first := <-queue:
-			items = withWaiting(first, queue)
-		case <-ctx.Done():
-			return
-		}
-		if w.mayReceiveWith(items) {
-			more := w.reserve(itemsMax - len(items))
-			w.exchange(more, items, w.channel.finishAndReceive(ctx, items, len(items)+more))
-		} else {
-			w.channel.settle(ctx, items)
-			w.exchange(0, items, nil)
-		}
-	}
-}
-
-func withWaiting(first item, queue <-chan item) []item {
-	items := []item{first}
-	for len(items) < itemsMax {
-		select {
-		case next := <-queue:
-			items = append(items, next)
-		default:
-			return items
-		}
-	}
-	return items
-}
-
-func (w *Worker) mayReceiveWith(items []item) bool {
-	for _, item := range items {
-		if item.Action != "finish" {
-			return false
-		}
-	}
-	return w.channel.isDurable.Load() && !w.isStopping()
 }

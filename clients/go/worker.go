@@ -17,7 +17,8 @@ const (
 
 // WorkerOptions are the optional settings of a worker.
 type WorkerOptions struct {
-	// Concurrency is the number of places: how many messages the worker holds and handles at once. The default is 1.
+	// Concurrency is how many handlers run at once. The default is 1. With more, a worker whose handlers are quick also
+	// holds up to 200 further messages.
 	Concurrency int
 	// Lease is how long the messages of a crashed worker wait. It is at least 1 s, and 60 s by default. The worker
 	// renews it while a handler runs.
@@ -38,9 +39,9 @@ type Worker struct {
 	log     Logger
 	tracer  Tracer
 	// Results wait apart, because a node that has no room for a retry fails the whole request.
-	succeeded, failed chan item
+	succeeded, failed resultQueue
 	// Wakes the goroutine that waits for a free place.
-	changed    chan struct{}
+	changed    wakeUp
 	goroutines sync.WaitGroup
 	// The context of the worker's requests, which outlast a stop.
 	ended context.Context
@@ -54,6 +55,11 @@ type Worker struct {
 	stop     context.CancelFunc
 	held     map[*job]bool
 	newest   map[identity]*job
+	// The held messages that have not begun, the oldest first. There are none while a handler is free.
+	waiting []*job
+	running int
+	// An estimate for the next handler. It is 0 until the first has returned.
+	handlerTime time.Duration
 	// The free places that polls have asked messages for.
 	reserved int
 	// The error that has ended the worker, or is about to.
@@ -75,8 +81,8 @@ func (c *Client) Worker(topic, channelName string, handler Handler, options *Wor
 	}
 	w := &Worker{
 		channel: source, handler: handler, options: chosen, log: log, tracer: c.tracer,
-		succeeded: make(chan item), failed: make(chan item), changed: make(chan struct{}, 1), done: make(chan struct{}),
-		held: map[*job]bool{}, newest: map[identity]*job{},
+		succeeded: resultQueue{added: newWakeUp()}, failed: resultQueue{added: newWakeUp()}, changed: newWakeUp(),
+		done: make(chan struct{}), held: map[*job]bool{}, newest: map[identity]*job{},
 	}
 	w.ended, w.end = context.WithCancel(context.Background())
 	return w
@@ -185,19 +191,19 @@ func (w *Worker) begin(ctx context.Context) error {
 
 func (w *Worker) work() error {
 	w.spawn(func() { w.renewLeases(w.ended) })
-	w.spawn(func() { w.settleResults(w.ended, w.succeeded) })
-	w.spawn(func() { w.settleResults(w.ended, w.failed) })
+	w.spawn(func() { w.settleResults(w.ended, &w.succeeded) })
+	w.spawn(func() { w.settleResults(w.ended, &w.failed) })
 	w.spawn(func() {
 		w.receiveMessages(w.ended)
 		w.end()
 	})
 	ticker := time.NewTicker(workerTick)
 	defer ticker.Stop()
-	for !w.watchHandlers() {
+	for stopped := w.stopping.Done(); !w.watchHandlers(); w.changed.signal() {
 		select {
 		case <-ticker.C:
-			// The worker may be stopping.
-			w.signalChange()
+		case <-stopped:
+			stopped = nil
 		case <-w.ended.Done():
 			w.goroutines.Wait()
 			return w.fatal

@@ -2,7 +2,8 @@
 
 A driver reads one JSON command on each line, and carries them out concurrently. Each line of its output goes to the
 mailbox that `to` names. A handler announces its message, and waits until the scene settles it, also after the
-library has cancelled the handler. Bodies are Latin-1, and durations are seconds.
+library has cancelled the handler. Only from the body `quick` it returns at once, and announces nothing. Bodies are
+Latin-1, and durations are seconds.
 """
 
 import atexit

@@ -103,9 +103,12 @@ class Request(http.server.BaseHTTPRequestHandler):
     def is_poll(self):
         return self.path.startswith("/receive")
 
+    def items(self):
+        """What a worker's request settles."""
+        return json.loads(self.body)["items"] if self.body else []
+
     def actions(self):
-        """Of the items that a worker's request settles."""
-        return [item["action"] for item in json.loads(self.body)["items"]] if self.body else []
+        return [item["action"] for item in self.items()]
 
     def messages(self):
         """What the node has delivered in its answer."""

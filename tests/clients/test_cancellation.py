@@ -62,7 +62,7 @@ class Cancellation(unittest.TestCase):
             first = Proxy(cluster, "/publish")
             first.node = cluster.leader(topic)
             servers = {"servers": [first.url, *cluster.urls()]}
-            shop = Driver(name).client(**cluster.settings("shop") | servers, prefer_leader=True)
+            shop = Driver(name).client(**cluster.settings("shop") | servers)
             self.addCleanup(shop.driver.process.kill)
             expect(shop.publish(topic, "x"), outcome="ok")
             # The proxy still listens, but accepts no connection.

@@ -1,4 +1,4 @@
-"""A client with `prefer_leader` moves each topic's requests to the topic's leader."""
+"""A client moves each topic's requests to the topic's leader, and never to a forwarding node."""
 
 import functools
 import unittest
@@ -6,7 +6,7 @@ import unittest
 from harness.nodes import Node
 from harness.waiting import until, wait_for
 
-from cluster import BINARY, Cluster, run
+from cluster import BINARY, Cluster, run, shared_cluster
 from drivers import Client, Driver, Worker, expect, shared_drivers, with_each_library
 from proxy import Answer, HeldAnswer, Proxy, Request, node_error
 
@@ -66,7 +66,7 @@ class Leaders(unittest.TestCase):
     def test_publishes_move_to_the_leader_without_an_extra_request(self, driver: Driver, cluster: Cluster) -> None:
         topic = cluster.new_topic()
         addresses = leader_last(cluster, topic)
-        shop = addresses.client(driver, "shop", prefer_leader=True)
+        shop = addresses.client(driver, "shop")
         expect(shop.publish_batch(topic, ["x"]), outcome="ok")
         publish(shop, topic, 4)
         self.assertEqual(addresses.visits, [0, 1, 2, 2, 2])
@@ -77,18 +77,18 @@ class Leaders(unittest.TestCase):
         topic = cluster.new_topic()
         cluster.publish(topic, *"abcde")
         addresses = leader_last(cluster, topic)
-        worker = addresses.client(driver, "billing", prefer_leader=True).worker(topic)
+        worker = addresses.client(driver, "billing").worker(topic)
         finish(worker, 4)
         worker.stop_after(worker.take())
         self.assertEqual(addresses.visits[:5], [0, 1, 2, 2, 2])
         cluster.until_states(topic)
 
     @with_each_library
-    def test_without_the_option_requests_stay_at_the_first_address(self, driver: Driver, cluster: Cluster) -> None:
+    def test_a_client_can_stay_at_the_first_address(self, driver: Driver, cluster: Cluster) -> None:
         topic = cluster.new_topic()
         addresses = leader_last(cluster, topic)
-        publish(addresses.client(driver, "shop"), topic, 3)
-        worker = addresses.client(driver, "billing").worker(topic)
+        publish(addresses.client(driver, "shop", prefer_leader=False), topic, 3)
+        worker = addresses.client(driver, "billing", prefer_leader=False).worker(topic)
         finish(worker, 2)
         worker.stop_after(worker.take())
         self.assertEqual(set(addresses.visits), {0})
@@ -97,7 +97,7 @@ class Leaders(unittest.TestCase):
     def test_a_round_in_vain_stops_the_search_of_its_topic(self, driver: Driver, cluster: Cluster) -> None:
         topic = cluster.new_topic()
         addresses = Addresses(cluster, followers(cluster, topic))
-        shop = addresses.client(driver, "shop", prefer_leader=True)
+        shop = addresses.client(driver, "shop")
         publish(shop, topic, 5)
         self.assertEqual(addresses.visits, [0, 1, 1, 1, 1])
         publish(shop, cluster.new_topic())
@@ -108,14 +108,14 @@ class Leaders(unittest.TestCase):
         topic = cluster.new_topic()
         addresses = Addresses(cluster, [cluster.leader(topic), *followers(cluster, topic)])
         addresses.break_down(0)
-        publish(addresses.client(driver, "shop", prefer_leader=True), topic, 4)
+        publish(addresses.client(driver, "shop"), topic, 4)
         self.assertEqual(addresses.visits, [0, 1, 2, 2, 2])
 
     @with_each_library
     def test_all_topics_leave_a_failed_address(self, driver: Driver, cluster: Cluster) -> None:
         topic = cluster.new_topic()
         addresses = Addresses(cluster, [cluster.leader(topic)] * 2)
-        shop = addresses.client(driver, "shop", prefer_leader=True)
+        shop = addresses.client(driver, "shop")
         publish(shop, topic)
         addresses.break_down(0)
         publish(shop, cluster.new_topic())
@@ -128,7 +128,7 @@ class Leaders(unittest.TestCase):
         addresses = leader_last(cluster, topic)
         held = HeldAnswer()
         addresses.proxies[0].script = iter([held])
-        shop = addresses.client(driver, "shop", prefer_leader=True)
+        shop = addresses.client(driver, "shop")
         slow = shop.begin_publish(topic, "x")
         wait_for("the held answer", held.arrived.is_set)
         publish(shop, topic)
@@ -138,14 +138,92 @@ class Leaders(unittest.TestCase):
         self.assertEqual(addresses.visits, [0, 1])
 
 
+class ForwardingNode(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.host = shared_cluster().forwarding_node()
+        cls.addClassCleanup(cls.host.stop)
+
+    def host_second(self, cluster: Cluster, topic: str) -> Addresses:
+        return Addresses(cluster, [followers(cluster, topic)[0], self.host, cluster.leader(topic)])
+
+    def host_after_leader(self, driver: Driver, cluster: Cluster, topic: str) -> tuple[Addresses, Client]:
+        """The client has found the leader, which then fails."""
+        addresses = Addresses(cluster, [followers(cluster, topic)[0], cluster.leader(topic), self.host])
+        shop = addresses.client(driver, "shop")
+        publish(shop, topic, 2)
+        addresses.break_down(1)
+        addresses.visits.clear()
+        return addresses, shop
+
+    @with_each_library
+    def test_searches_store_nothing_there_and_then_skip_it(self, driver: Driver, cluster: Cluster) -> None:
+        topic = cluster.new_topic()
+        addresses = self.host_second(cluster, topic)
+        shop = addresses.client(driver, "shop")
+        publish(shop, topic, 3)
+        self.assertEqual(addresses.visits, [0, 1, 2, 2])
+        # Another topic still begins at the client's own address.
+        other = cluster.new_topic()
+        publish(shop, other, 3)
+        self.assertEqual(addresses.visits[4], 0)
+        self.assertEqual([request.answer.status for request in addresses.proxies[1].requests], [409])
+        self.assertEqual(cluster.states(topic), ["waiting"] * 3)
+
+    @with_each_library
+    def test_a_worker_passes_it_without_an_error(self, driver: Driver, cluster: Cluster) -> None:
+        topic = cluster.new_topic()
+        cluster.publish(topic, *"abc")
+        addresses = self.host_second(cluster, topic)
+        worker = addresses.client(driver, "billing").worker(topic)
+        finish(worker, 2)
+        worker.stop_after(worker.take())
+        self.assertEqual(addresses.visits[:4], [0, 1, 2, 2])
+        self.assertIsNone(worker.health().last_error)
+        self.assertEqual(driver.log_lines(topic), [])
+        cluster.until_states(topic)
+
+    @with_each_library
+    def test_its_refusal_leaves_no_doubt_about_the_message(self, driver: Driver, cluster: Cluster) -> None:
+        topic = cluster.new_topic()
+        addresses = self.host_second(cluster, topic)
+        shop = addresses.client(driver, "shop")
+        publish(shop, topic)
+        addresses.proxies[2].usual_step = node_error(400, "BAD_MESSAGE")
+        expect(shop.publish(topic, "x"), outcome="refused", code="BAD_MESSAGE")
+
+    @with_each_library
+    def test_a_retry_after_the_leaders_failure_passes_it(self, driver: Driver, cluster: Cluster) -> None:
+        topic = cluster.new_topic()
+        addresses, shop = self.host_after_leader(driver, cluster, topic)
+        publish(shop, topic, 2)
+        self.assertEqual(addresses.visits, [1, 2, 0, 0])
+
+    @with_each_library
+    def test_it_takes_the_message_once_all_others_have_failed(self, driver: Driver, cluster: Cluster) -> None:
+        topic = cluster.new_topic()
+        addresses, shop = self.host_after_leader(driver, cluster, topic)
+        addresses.break_down(0)
+        expect(shop.publish(topic, "x"), outcome="ok", id=None)
+        self.assertEqual(addresses.visits, [1, 2, 0, 1, 2])
+        cluster.until_states(topic, *["waiting"] * 3)
+
+    @with_each_library
+    def test_a_client_whose_first_address_it_is_stays_there(self, driver: Driver, cluster: Cluster) -> None:
+        topic = cluster.new_topic()
+        addresses = Addresses(cluster, [self.host, cluster.leader(topic)])
+        publish(addresses.client(driver, "shop"), topic, 3)
+        self.assertEqual(addresses.visits, [0, 0, 0])
+
+
 class Team:
     """One library's producer and worker, each with its own addresses."""
 
     def __init__(self, driver: Driver, cluster: Cluster, topic: str) -> None:
         self.shop_addresses = leader_last(cluster, topic)
         self.worker_addresses = leader_last(cluster, topic)
-        self.shop = self.shop_addresses.client(driver, "shop", prefer_leader=True)
-        self.worker = self.worker_addresses.client(driver, "billing", prefer_leader=True).worker(topic)
+        self.shop = self.shop_addresses.client(driver, "shop")
+        self.worker = self.worker_addresses.client(driver, "billing").worker(topic)
 
 
 class ChangeOfLeader(unittest.TestCase):

@@ -2,9 +2,7 @@
 
 import unittest
 
-from harness.nodes import Node
-
-from cluster import BINARY, new_folder, shared_cluster
+from cluster import shared_cluster
 from drivers import expect, play, shared_drivers
 
 
@@ -93,11 +91,8 @@ class Tracing(unittest.TestCase):
 
     def test_the_context_passes_a_forwarding_node(self):
         cluster = shared_cluster()
-        host = Node(BINARY, new_folder(), "host")
+        host = cluster.forwarding_node()
         self.addCleanup(host.stop)
-        credentials = [f"--forward-token-file={cluster.folder / 'shop.token'}", f"--tls-root-ca-file={cluster.ca_file}"]
-        host.start([f"--forward-to={cluster.urls()[0]}", *credentials])
-        host.until_serving()
 
         def scene(driver):
             topic = cluster.new_topic()

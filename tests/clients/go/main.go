@@ -24,7 +24,7 @@ type command struct {
 	CAFile                               string `json:"ca_file"`
 	CertFile                             string `json:"cert_file"`
 	KeyFile                              string `json:"key_file"`
-	PreferLeader                         bool   `json:"prefer_leader"`
+	PreferLeader                         *bool  `json:"prefer_leader"`
 	Body                                 string
 	Bodies                               []string
 	Messages                             []command
@@ -152,7 +152,7 @@ func connect(c command) error {
 	}
 	config := nsquorum.Config{
 		Servers: c.Servers, Token: c.Token, TokenFile: c.TokenFile, CAFile: c.CAFile, CertFile: c.CertFile,
-		KeyFile: c.KeyFile, Timeout: duration(c.Timeout), PreferLeader: c.PreferLeader,
+		KeyFile: c.KeyFile, Timeout: duration(c.Timeout), StayWithNode: c.PreferLeader != nil && !*c.PreferLeader,
 	}
 	if isTraced {
 		config.Tracer = nsquorumotel.NewTracer(provider)

@@ -45,6 +45,9 @@ func (w *worker) health() fields {
 
 // handle outlasts its context, as a handler does that hangs.
 func handle(ctx context.Context, workerName string, message *nsquorum.Message) error {
+	if string(message.Body) == "quick" {
+		return nil
+	}
 	if isTraced {
 		_, span := provider.Tracer("driver").Start(ctx, "book")
 		span.End()
