@@ -154,7 +154,7 @@ def make_store(kept: Path, program: str, age: Age) -> None:
     peers = [f"127.0.0.1:{port}" for port in random.sample(range(9000, 10000), 3)]
     (kept / "peers").write_text(" ".join(peers))
     # The figures in the manual are of topics without `fair`.
-    (kept / "topics.toml").write_text(topic_settings(age.topics, without=("fair",)))
+    (kept / "topics.toml").write_text(topic_settings(age.topics))
     with Cluster(kept / "founding") as cluster:
         aged = AgedCluster(cluster, program, kept)
         aged.start_all(age.nodes, f"--hold-feature-level={HELD_LEVEL}")

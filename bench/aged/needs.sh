@@ -3,7 +3,7 @@
 use_nsquorum
 require_tools go
 python_library
-go_client bench/compare/load
+go_library bench/compare/load
 PYTHONPATH+=":$PWD/bench/compare"
-export NSQUORUM_COMPARE_LOAD="${client_go:?}"
+export NSQUORUM_COMPARE_LOAD="${library_go:?}"
 export NSQUORUM_AGING="${NSQUORUM_AGING:-$(dirname "$NSQUORUM_BIN")/nsquorum-aging}"

@@ -174,7 +174,7 @@ def compare(options: argparse.Namespace) -> bool:
 
 
 def climb(options: argparse.Namespace) -> bool:
-    programs = {"nsquorum": main_program()} if "nsquorum" in options.of else {}
+    programs = {name: main_program() for name in ("nsquorum", "library") if name in options.of}
     if options.earlier is not None:
         programs["earlier"] = program(options.earlier, "--earlier")
     folder = new_folder(options)

@@ -43,10 +43,10 @@ def node_settings(folder: Path) -> str:
     return "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items() if key not in REPLACED_SETTINGS)
 
 
-def topic_settings(topics: int, without: tuple[str, ...] = ("order_key", "order", "fair")) -> str:
-    """The page's topic under the load generator's names. By default it has no order, as the peers have none."""
+def topic_settings(topics: int) -> str:
+    """The page's topic under the load generator's names, and without fair turns."""
     lines = file_of_page("topics.toml").replace("channels.billing", "channels.c").splitlines(keepends=True)
-    text = "".join(line for line in lines if line.partition(" = ")[0] not in without)
+    text = "".join(line for line in lines if not line.startswith("fair = "))
     return "\n".join(text.replace("topics.invoices", f"topics.t-{number}") for number in range(topics))
 
 
@@ -121,7 +121,7 @@ def production(cluster: Cluster, program: str, topics: int) -> Iterator[None]:
     backup = [program, "backup", *RESTORE_POINTS, f"--to={folder}/backups", f"--encryption-key-file={folder}/keys"]
     backup_pid = cluster.spawn("backup", [*backup, *server, f"--token-file={folder}/backup.token"])
     load_over_tls(cluster, folder / "ca.pem")
-    cluster.flags += [f"-pid={backup_pid}", "-topics-exist", f"-token={tokens['ops']}"]
+    cluster.flags += [f"-pid={backup_pid}", "-topics-exist", "-ordered", f"-token={tokens['ops']}"]
     cluster.flags += [f"-publisher-token={tokens['shop']}", f"-consumer-token={tokens['billing']}"]
     with scraping(addresses, folder / "ca.pem", tokens["prometheus"]):
         yield

@@ -33,11 +33,12 @@ class System:
     warm_up_seconds_max: float = 70
 
 
-PRODUCTION = "syncs; TLS, accounts, encryption, restore points"
+PRODUCTION = "syncs; order, TLS, accounts, encryption, restore points"
 SYNCING = "syncs; no TLS, no encryption"
 UNSYNCED = "does not sync, as by default; no TLS, no encryption"
 SYSTEMS = {
     "nsquorum": System("nsquorum", PRODUCTION, "nsquorum", run_seconds=60, warm_up_seconds_max=120),
+    "library": System("nsquorum, Go library", PRODUCTION, "library", run_seconds=60, warm_up_seconds_max=120),
     "earlier": System("an earlier nsquorum", PRODUCTION, "nsquorum", run_seconds=60, warm_up_seconds_max=120),
     "rabbitmq": System("RabbitMQ", SYNCING, "rabbitmq", starter="rabbitmq"),
     "nats": System("NATS", SYNCING, "nats", starter="nats"),

@@ -24,6 +24,7 @@ PLOT_HEIGHT = 210
 TICKS_MS = [1, 10, 100, 1000]
 COLOURS = {
     "nsquorum": "#2f81f7",
+    "library": "#1b9aaa",
     "earlier": "#8c959f",
     "rabbitmq": "#db6d28",
     "nats": "#2da44e",

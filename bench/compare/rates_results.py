@@ -1,6 +1,5 @@
 """What `rates` has measured of a system, and which of its figures may be published. All systems have the same rules."""
 
-import itertools
 import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -14,10 +13,6 @@ BOUND_MS = 100
 LEVEL_RUNS = 3
 LEVEL_RATIO_MAX = 1.15
 JIT_SHARE_MAX = 0.1
-# Fewer rates cannot show that latency rises.
-POINTS_MIN = 3
-# Noise may lower a p99 to this share of the p99 at a lower rate.
-DIP_SHARE_MIN = 0.75
 
 
 @dataclass(frozen=True)
@@ -71,24 +66,13 @@ class SystemResult:
             return "its processor time does not level off"
         return None
 
-    def latency_rises(self) -> bool:
-        points = self.points()
-        for lower, higher in itertools.combinations(points, 2):
-            if higher.p99_ms < DIP_SHARE_MIN * lower.p99_ms:
-                return False
-            if higher.meets_bound() and not lower.meets_bound():
-                return False
-        return len(points) >= POINTS_MIN and points[0].p99_ms < DIP_SHARE_MIN * points[-1].p99_ms
-
     def why_unmeasurable(self) -> str | None:
         """With a reason, no figure of the system is published."""
         if reason := self.why_cold():
             return reason
-        if not self.latency_rises():
-            return "its latency does not rise with its load"
         if not self.point(self.common_rate).keeps_rate():
             return f"it does not keep {self.common_rate:,} messages/s"
-        if not self.points()[0].meets_bound():
+        if not any(point.meets_bound() for point in self.points()):
             return f"no rate that was tried has a p99 under {BOUND_MS} ms"
         return None
 

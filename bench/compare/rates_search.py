@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from rates_results import BOUND_MS, JIT_SHARE_MAX, POINTS_MIN, Run, SystemResult
+from rates_results import BOUND_MS, JIT_SHARE_MAX, Run, SystemResult
 
 # Each is about a quarter above the one before.
 RATES = [scale * rate for scale in (1, 10, 100) for rate in (50, 64, 80, 100, 125, 160, 200, 250, 320, 400)]
@@ -43,19 +43,21 @@ def probe(result: SystemResult, run_at: Runner) -> int:
 
 
 def confirm(result: SystemResult, run_at: Runner, guess: int) -> None:
-    """Measures the common rate, and then steps from the guess until one rate meets the bound and the next misses it."""
+    """Measures the common rate, and then the rates around the guess.
 
-    def measure(rate: int) -> Run:
+    Noise can lift a median over the bound too, so only a rate at which every run misses ends the climb.
+    """
+
+    def measure(rate: int) -> list[Run]:
         if not any(run.rate == rate for run in result.runs):
             result.runs += [run_at(rate) for _ in range(RUNS)]
-        return result.point(rate)
+        return [run for run in result.runs if run.rate == rate]
 
     measure(result.common_rate)
-    is_climbing = measure(guess).meets_bound()
-    for steps in range(1, CLIMBED_RATES_MAX if is_climbing else len(RATES)):
-        if measure(shifted(guess, steps if is_climbing else -steps)).meets_bound() != is_climbing:
+    for steps in range(CLIMBED_RATES_MAX):
+        if not any(run.meets_bound() for run in measure(shifted(guess, steps))):
             break
-    # Neighbouring rates are too close to show whether latency rises.
-    points = result.points()
-    if len(points) <= POINTS_MIN and points[-1].rate < 2 * points[0].rate:
-        measure(shifted(points[0].rate, -3))
+    for rate in reversed(RATES[: RATES.index(guess)]):
+        if any(point.rate > rate and point.meets_bound() for point in result.points()):
+            break
+        measure(rate)

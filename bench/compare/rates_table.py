@@ -11,12 +11,12 @@ UNMEASURABLE = "this machine cannot measure it"
 
 
 def highest_rate(result: SystemResult) -> str:
-    """The rate is only a lower bound unless the next rate has been measured too."""
+    """The rate is only a lower bound unless the next rate has been measured too. It is noisy if a lower rate misses."""
     points = result.points()
     rate = max(point.rate for point in points if point.meets_bound())
-    if any(rate < point.rate <= shifted(rate, 1) for point in points):
-        return f"{rate:,}"
-    return f"at least {rate:,}"
+    is_exact = any(rate < point.rate <= shifted(rate, 1) for point in points)
+    is_noisy = any(point.rate < rate and not point.meets_bound() for point in points)
+    return f"{'' if is_exact else 'at least '}{rate:,}{' (noisy)' if is_noisy else ''}"
 
 
 def row(*cells: str) -> str:

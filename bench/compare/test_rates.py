@@ -13,7 +13,7 @@ import tomllib
 
 from cluster import Failure
 from production import node_settings, topic_settings
-from rates import RateComparison, read_results
+from rates import SYSTEMS, RateComparison, read_results
 from rates_chart import svg
 from rates_results import Run, SystemResult
 from rates_search import confirm, probe, warm_up
@@ -56,18 +56,18 @@ class Publishing(unittest.TestCase):
         }.items():
             self.assert_withheld(replace(result(RISING), warm_up=runs), reason)
 
-    def test_a_system_whose_latency_does_not_rise_has_no_figures(self):
-        for what, p99s_ms in {
-            "a miss below a rate that is met": {100: 105, 200: 95, 400: 300},
-            "a dip": {100: 80, 200: 40, 400: 300},
-            "level": {100: 50, 200: 50, 400: 55},
-            "too few rates": {200: 10, 400: 300},
-        }.items():
-            with self.subTest(what):
-                self.assert_withheld(result(p99s_ms), "does not rise")
+    def test_a_noisy_p99_withholds_no_figure(self):
+        for p99s_ms, shown in [
+            ({200: 80, 400: 40, 500: 300}, "400"),
+            ({200: 105, 400: 95, 500: 300}, "400 (noisy)"),
+            ({200: 50, 400: 50}, "at least 400"),
+        ]:
+            self.assertIn(f"| 4.56 | {shown} |", markdown([result(p99s_ms)]))
 
-    def test_a_small_dip_is_noise(self):
-        self.assertIsNone(result({100: 20, 200: 18, 400: 300}).why_unmeasurable())
+    def test_every_system_has_a_row_and_a_line(self):
+        results = [result(RISING, system) for system in SYSTEMS]
+        self.assertIn("| nsquorum, Go library | syncs; order, TLS", markdown(results))
+        self.assertEqual(svg(results).count("<polyline"), len(SYSTEMS))
 
     def test_a_system_that_falls_behind_the_common_rate_has_no_figures(self):
         measured = result({100: 20, 125: 200})
@@ -101,6 +101,12 @@ class Searching(unittest.TestCase):
         measured = result({})
         confirm(measured, with_knee(400), 2000)
         self.assertEqual(highest_rate(measured), "400")
+
+    def test_a_noisy_miss_does_not_end_the_climb(self):
+        p99s_ms = {200: [10] * 3, 400: [150, 20, 150], 500: [30, 150, 30], 640: [200] * 3}
+        measured = result({})
+        confirm(measured, lambda rate: run(rate, p99s_ms[rate].pop()), 400)
+        self.assertEqual(highest_rate(measured), "500 (noisy)")
 
     def test_one_stall_does_not_end_the_probes(self):
         p99s_ms = iter([10, 500, 20, 30, 200, 200])
@@ -141,4 +147,6 @@ class Running(unittest.TestCase):
         topic = tomllib.loads(topic_settings(2))["topics"]["t-1"]
         self.assertEqual(topic["compression"], "on")
         self.assertEqual(topic["dedup_key"], "json:/seller,json:/number")
+        self.assertEqual(topic["order_key"], "json:/customer")
         self.assertEqual(list(topic["channels"]), ["c"])
+        self.assertEqual(topic["channels"]["c"]["order"], "on")

@@ -6,6 +6,7 @@ python_client tests/nsq/interop/python/requirements.txt
 export BENCH_PYNSQ_PYTHON="${client_python:?}"
 python_library
 java_library bench/libraries
-go_client bench/compare/load
+go_library bench/compare/load
+export BENCH_GO_LOAD="${library_go:?}"
 go_library bench/libraries/go
-export BENCH_CLASSPATH="${library_classpath:?}" BENCH_GO_LOAD="${client_go:?}" BENCH_GO_LIBRARY="${library_go:?}"
+export BENCH_CLASSPATH="${library_classpath:?}" BENCH_GO_LIBRARY="${library_go:?}"

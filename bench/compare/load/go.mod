@@ -10,7 +10,10 @@ require (
 	github.com/twmb/franz-go v1.16.1
 	github.com/twmb/franz-go/pkg/kmsg v1.7.0
 	golang.org/x/sys v0.16.0
+	nsquorum.invalid/nsquorum v0.0.0
 )
+
+replace nsquorum.invalid/nsquorum => ../../../clients/go
 
 require (
 	github.com/golang/snappy v0.0.1 // indirect

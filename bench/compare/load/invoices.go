@@ -25,11 +25,17 @@ func readInvoices(topics int) invoicePool {
 	return invoicePool{bytes.Split(must(io.ReadAll(os.Stdin)), []byte{0}), make([]atomic.Int64, topics)}
 }
 
-// next gives a copy with a random customer.
-func (p invoicePool) next(topic int) []byte {
+// randomCustomer gives each of a topic's publishers customers of its own, because two connections have no order.
+func (o options) randomCustomer(publisher int) int {
+	sharing := (o.publishers + o.topics - 1) / o.topics
+	return rand.Intn(customers/sharing)*sharing + publisher/o.topics
+}
+
+// next gives a copy with that customer.
+func (p invoicePool) next(topic, customer int) []byte {
 	index := topic*len(p.bodies)/len(p.taken) + int(p.taken[topic].Add(1))
 	body := append([]byte(nil), p.bodies[index%len(p.bodies)]...)
-	copy(customerOf(body), strconv.Itoa(100000+rand.Intn(customers)))
+	copy(customerOf(body), strconv.Itoa(100000+customer))
 	return body
 }
 

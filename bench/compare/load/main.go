@@ -44,6 +44,7 @@ type options struct {
 	topics, publishers, batch, size, rate, backlog, volume   int
 	count                                                    int64
 	follower, defaults, billing, soak, topicsExist, compress bool
+	ordered                                                  bool
 	duration, warmUp, pause                                  time.Duration
 }
 
@@ -51,7 +52,7 @@ func parse() (o options) {
 	list := func(to *[]string) func(string) error {
 		return func(text string) error { *to = append(*to, text); return nil }
 	}
-	flag.StringVar(&o.system, "system", "", "nsquorum, nats, rabbitmq, activemq, kafka or kafka-no-fsync")
+	flag.StringVar(&o.system, "system", "", "nsquorum, library, nats, rabbitmq, activemq, kafka or kafka-no-fsync")
 	flag.Func("addr", "HOST:PORT for clients, once for each node", list(&o.addrs))
 	flag.Func("http-addr", "HOST:PORT of nsquorum's HTTP, once for each node", list(&o.httpAddrs))
 	flag.Func("pid", "the server's process, once for each node", list(&o.pids))
@@ -72,6 +73,7 @@ func parse() (o options) {
 	flag.BoolVar(&o.topicsExist, "topics-exist", false, "neither create nor configure the topics")
 	flag.BoolVar(&o.compress, "compress", false, "nsquorum: with -billing, compress also on encrypted nodes")
 	flag.BoolVar(&o.billing, "billing", false, "use the system's keys, order, kept log and compression")
+	flag.BoolVar(&o.ordered, "ordered", false, "paced invoices: fail if one comes twice, or out of its customer's order")
 	flag.Int64Var(&o.count, "count", 0, "random bodies: end the measurement after this many messages")
 	flag.IntVar(&o.volume, "volume", 0, "invoices: go on until this many MiB are published")
 	flag.DurationVar(&o.pause, "pause", 0, "wait this long before each publish")
@@ -97,6 +99,8 @@ func newDriver(o options) driver {
 	switch {
 	case o.system == "nsquorum":
 		return &nsqDriver{o}
+	case o.system == "library":
+		return newLibraryDriver(o)
 	case o.system == "nats":
 		return &natsDriver{options: o}
 	case o.system == "rabbitmq":

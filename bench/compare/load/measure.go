@@ -83,10 +83,11 @@ func (l *load) locate() (leaders map[string]int) {
 // message makes a publisher's next body, and enters it in the ledger.
 func (l *load) message(publisher int, due time.Duration) []byte {
 	if l.invoices == "" {
-		return l.ledger.stamp(randomBody(l.size), due)
+		return l.ledger.stamp(randomBody(l.size), due, 0)
 	}
-	body := l.pool.next(publisher % l.topics)
-	l.ledger.stamp(numberOf(body), due)
+	topic, customer := publisher%l.topics, l.randomCustomer(publisher)
+	body := l.pool.next(topic, customer)
+	l.ledger.stamp(numberOf(body), due, topic*customers+customer)
 	l.bodyBytes.Add(int64(len(body)))
 	return body
 }
@@ -194,6 +195,9 @@ func (l *load) measurePaced() figures {
 	result := metered(l.pids, l.ledger.received, func() { time.Sleep(end - now()) })
 	wait()
 	check(await(l.ledger.complete))
+	if l.ordered {
+		check(l.ledger.onceAndInOrder())
+	}
 	result["p50_ms"], result["p99_ms"] = l.latencies.take()
 	result["ok_p50_ms"], result["ok_p99_ms"] = l.answers.take()
 	return result
@@ -265,7 +269,7 @@ func (l *load) closedLoop(duration time.Duration) {
 		for now() < end && (countMax == 0 || l.published.Load() < countMax) {
 			if l.backlog > 0 || l.billing {
 				for _, body := range bodies {
-					l.ledger.stamp(body, 0)
+					l.ledger.stamp(body, 0, 0)
 				}
 			}
 			time.Sleep(l.pause)

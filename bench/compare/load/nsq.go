@@ -18,12 +18,15 @@ type nsqDriver struct{ options }
 
 var httpClient = http.Client{Timeout: 10 * time.Second}
 
-func (d *nsqDriver) http(method string, node int, path string) ([]byte, error) {
-	scheme := "http://"
-	if d.ca != "" {
-		scheme = "https://"
+func (o options) scheme() string {
+	if o.ca != "" {
+		return "https://"
 	}
-	request := must(http.NewRequest(method, scheme+d.httpAddrs[node]+path, nil))
+	return "http://"
+}
+
+func (d *nsqDriver) http(method string, node int, path string) ([]byte, error) {
+	request := must(http.NewRequest(method, d.scheme()+d.httpAddrs[node]+path, nil))
 	if d.token != "" {
 		request.Header.Set("Authorization", "Bearer "+d.token)
 	}

@@ -118,7 +118,7 @@ func (s *soak) publish(duration time.Duration, rate float64) {
 		for due < end && now() < end {
 			time.Sleep(due - now())
 			key, number := i*keysPerPublisher+s.sent[i]%keysPerPublisher, s.sent[i]/keysPerPublisher
-			body := must(json.Marshal(soakMessage{key, number, now(), s.pool.next(i % soakTopics)}))
+			body := must(json.Marshal(soakMessage{key, number, now(), s.pool.next(i%soakTopics, rand.Intn(customers))}))
 			check(s.connections[i].publish(body))
 			s.sent[i]++
 			s.bytes.Add(int64(len(body)))
