@@ -40,14 +40,14 @@ class BaseClient(Generic[Transport]):
         cert_file: File | None = None,
         key_file: File | None = None,
         timeout: Duration = 30,
-        prefer_leader: bool = False,
+        prefer_leader: bool = True,
     ) -> None:
         """Connects at the first request. `timeout` bounds a publish with all its retries. Numbers are seconds.
 
         Without `servers`, what is not given comes from NSQUORUM_SERVER, NSQUORUM_TOKEN_FILE, NSQUORUM_TLS_CA,
         NSQUORUM_TLS_CERT and NSQUORUM_TLS_KEY. The token's file is read again after a denial.
 
-        With `prefer_leader`, each topic's requests move to the server that leads the topic, where they cost least.
+        `prefer_leader` moves each topic's requests to the server that leads the topic, where they cost least.
         """
         self._cluster = Cluster(find_nodes(servers, token, token_file, ca_file, cert_file, key_file), prefer_leader)
         self._timeout_s = seconds("timeout", timeout)

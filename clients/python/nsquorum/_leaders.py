@@ -12,8 +12,8 @@ from ._settings import Node
 TOPICS_MAX = 1024
 # After a round in vain, because the leader may not be among the addresses.
 SEARCH_PAUSE_S = 60
-# Each request to a hanging node waits for seconds.
-SKIP_FAILED_S = 60
+# For an address that has failed, or is a forwarding node. Each request to a hanging node waits for seconds.
+SKIP_S = 60
 
 # Every request takes this lock, so a forked child must not inherit it from a thread that holds it.
 LOCK = threading.Lock()
@@ -55,10 +55,10 @@ class Leaders:
             elif time.monotonic() >= search.paused_until:
                 self._move_on(search)
 
-    def note_failure(self, node: Node) -> None:
+    def skip(self, node: Node) -> None:
         """All topics leave the address, so that they do not each wait for a hanging node."""
         with LOCK:
-            self._skipped_until[node] = time.monotonic() + SKIP_FAILED_S
+            self._skipped_until[node] = time.monotonic() + SKIP_S
             others = self._usable_after(node) or self._after(node)
             for search in self._searches.values():
                 if others and search.node is node:

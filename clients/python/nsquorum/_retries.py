@@ -79,8 +79,12 @@ class Cluster:
     def note_failure(self, send: Send, failure: Failure) -> None:
         if send.address and failure.blames_address():
             send.node.addresses.note_failure(send.address)
-        if self._leaders and failure.kind is not Kind.REFUSED:
-            self._leaders.note_failure(send.node)
+        if failure.kind is not Kind.REFUSED:
+            self.skip_in_searches(send.node)
+
+    def skip_in_searches(self, node: Node) -> None:
+        if self._leaders:
+            self._leaders.skip(node)
 
     def note_response(self, node: Node) -> None:
         self._waited_in_vain_s[node] = 0
@@ -93,8 +97,7 @@ class Cluster:
             return
         if send.address:
             node.addresses.note_failure(send.address)
-        if self._leaders:
-            self._leaders.note_failure(node)
+        self.skip_in_searches(node)
         if self.preferred is node:
             self.preferred = self.after(node)
 
@@ -127,20 +130,28 @@ class Call:
     def ask(self, request: Request, read: Callable[[Response], T]) -> Steps[T]:
         """`read` gets a node's 200, and raises if that has the wrong form."""
         node = self.cluster.first_for(request.query.get("topic"))
+        # A forwarding node's OK means one disk. So a call that the search has moved takes it only in a later round.
+        seeking_tries = 0 if node is self.cluster.preferred else len(self.cluster.nodes)
         denying: set[Node] = set()
         pause_s = PAUSE_FIRST_S
         failure_count = 0
         last_answer: Failure | None = None
-        if time.monotonic() >= self.deadline:
-            raise Unavailable("NO_ANSWER", "the time ran out before the request was sent", self.may_be_stored)
         while True:
+            if time.monotonic() >= self.deadline:
+                raise Unavailable("NO_ANSWER", "the time ran out before the request was sent", self.may_be_stored)
             token_version = node.token.version
-            result = yield from self._attempt(node, request, read, is_retry=failure_count > 0)
+            is_seeking = seeking_tries > 0
+            seeking_tries -= 1
+            result = yield from self._attempt(node, request, read, is_retry=failure_count > 0, is_seeking=is_seeking)
             if not isinstance(result, Failure):
                 if failure_count:
                     self.cluster.preferred = node
                 self.budget.add()
                 return result
+            if is_seeking and result.code == "FORWARDING_NODE":
+                self.cluster.skip_in_searches(node)
+                node = self._next_node(node, time.monotonic())
+                continue
             if result.kind is Kind.DENIED:
                 denying.add(node)
                 node.token.read_again()
@@ -181,7 +192,7 @@ class Call:
         return min(nodes[following:] + nodes[:following], key=lambda node: self._ready_at(node, earliest))
 
     def _attempt(
-        self, node: Node, request: Request, read: Callable[[Response], T], is_retry: bool
+        self, node: Node, request: Request, read: Callable[[Response], T], is_retry: bool, is_seeking: bool
     ) -> Steps[T | Failure]:
         self.tried_node = node
         self.tried_at = time.monotonic()
@@ -189,7 +200,10 @@ class Call:
         if self.unknown_since is not None:
             request = request.as_repeat(self.tried_at - self.unknown_since)
         silence_s = request.wait_s + SILENCE_MAX_S + len(request.body) / UPLOAD_BYTES_PER_S
-        send = Send(node, request.encode(node, names.headers()), self.deadline, silence_s)
+        headers = names.headers()
+        if is_seeking:
+            headers["X-NSQ-Seeks-Leader"] = "true"
+        send = Send(node, request.encode(node, headers), self.deadline, silence_s)
         try:
             response = yield send
         except GeneratorExit:
