@@ -88,9 +88,13 @@ def make_worker(client, name, topic, channel, handler=None, **options):
         return delivery
 
     def handle(message):
+        if message.body == b"quick":
+            return None
         return obey(**verdicts[announce(message)].result())
 
     async def handle_async(message):
+        if message.body == b"quick":
+            return None
         delivery = announce(message)
         verdict = asyncio.wrap_future(verdicts[delivery])
         while not verdict.done():

@@ -20,6 +20,7 @@ from ._http import Request, Response, Steps
 from ._job import Settlement
 from ._message import Lease, Message
 from ._outcomes import Error, Refused, Unavailable
+from ._pace import Pace
 from ._polls import Polls
 from ._reasons import REASON_BYTES_MAX, cut
 from ._retries import Budget, Call, Cluster
@@ -55,6 +56,7 @@ class Channel:
         self.contact = Contact(self.full_name, len(cluster.nodes), is_patient)
         # Whether the latest poll's leases are in the log. Only such a node takes results together with a poll.
         self.is_durable = False
+        self.pace = Pace()
         # Not the client's budget: failing publishes must not cost a lease.
         self._budget = Budget()
         self._polls = Polls()
@@ -95,6 +97,7 @@ class Channel:
         call = replace(self._call(SETTLE_TIMEOUT_S), tries_max=1)
 
         def read(response: Response) -> list[Message]:
+            self.pace.note_round_trip(time.monotonic() - call.tried_at)
             answer = json.loads(response.body)
             grants = self._read_grants(answer, items)
             messages = self._read_poll(answer, call.tried_at)
@@ -136,6 +139,8 @@ class Channel:
             for item in answer["messages"]
         ]
         self.is_durable = answer.get("durable") is True
+        if messages:
+            self.pace.is_allowed = answer.get("prefetch") is True
         return messages
 
     def extend(self, leases: list[Lease]) -> Steps[None]:
@@ -143,7 +148,7 @@ class Channel:
         items = [{"receipt": lease.receipt, "action": "extend", "lease": self._lease_text} for lease in leases]
         asked_at = time.monotonic()
         try:
-            grants = yield from self._post(items, self._extension_interval_s)
+            grants = yield from self._post(self._call(self._extension_interval_s), items)
         except Error as error:
             log.warning("cannot extend leases of %s: %s", self.full_name, error)
             for lease in leases:
@@ -159,8 +164,9 @@ class Channel:
 
     def settle(self, settlements: list[Settlement]) -> Steps[None]:
         first = settlements[0]
+        call = self._call(SETTLE_TIMEOUT_S)
         try:
-            grants = yield from self._post([item_of(settlement) for settlement in settlements], SETTLE_TIMEOUT_S)
+            grants = yield from self._post(call, [item_of(settlement) for settlement in settlements])
         except Error as error:
             if isinstance(error, Refused) and len(settlements) > 1:
                 # One invalid item refuses the whole request.
@@ -176,13 +182,14 @@ class Channel:
             else:
                 log.error("cannot settle %d messages of %s, which may repeat: %s", len(settlements), self.topic, error)
             return
+        self.pace.note_round_trip(time.monotonic() - call.tried_at)
         self._warn_of_lost(settlements, grants)
 
     def report_unanswered(self) -> Steps[None]:
         """For a worker that ends. If this fails, the messages of those polls come again when their leases end."""
         if self._polls.has_unanswered():
             with contextlib.suppress(Error):
-                yield from self._post([], LAST_REPORT_TIMEOUT_S)
+                yield from self._post(self._call(LAST_REPORT_TIMEOUT_S), [])
 
     def _warn_of_lost(self, settlements: list[Settlement], grants: list[float]) -> None:
         for settlement, granted_s in zip(settlements, grants, strict=True):
@@ -190,9 +197,9 @@ class Channel:
                 message = settlement.job.message
                 log.warning("%s of message %s of %s found no lease", settlement.action, message.id, self.topic)
 
-    def _post(self, items: Items, timeout_s: float) -> Steps[list[float]]:
+    def _post(self, call: Call, items: Items) -> Steps[list[float]]:
         request = Request("/settle", self._query, body_of(items))
-        return self._call(timeout_s).ask(request, lambda response: self._read_grants(json.loads(response.body), items))
+        return call.ask(request, lambda response: self._read_grants(json.loads(response.body), items))
 
     def _read_grants(self, answer: Any, items: Items) -> list[float]:
         """For each item, the seconds that were granted if it is an extension, and 0 if it is lost."""

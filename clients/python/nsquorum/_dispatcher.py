@@ -1,7 +1,9 @@
 """Fills a worker's places: receives, starts handlers, extends leases and settles, all in one event loop."""
 
 import asyncio
+import contextvars
 import time
+from collections import deque
 from collections.abc import Callable
 
 from ._async_transport import AsyncTransport
@@ -14,6 +16,8 @@ from ._message import Message
 from ._outcomes import Refused, Stuck
 
 CHECK_S = 0.1
+# A message that has not begun after this time goes back, so that an idle worker gets it.
+WAIT_MAX_S = 0.2
 
 
 class Dispatcher:
@@ -27,10 +31,12 @@ class Dispatcher:
         self._concurrency = options.concurrency
         self._handling = Handling(channel, handler, options, can_cancel)
         self._transport = AsyncTransport()
-        # A message keeps its place until it is settled, which bounds the queues.
+        # A message is held until it is settled, which bounds the queues.
         self._held: set[Job] = set()
+        self._waiting: deque[Job] = deque()
+        self._running: set[Job] = set()
         self._newest: dict[Identity, Job] = {}
-        # The free places that polls have asked messages for.
+        # The room that polls have asked messages for.
         self._reserved = 0
         self._changed = asyncio.Event()
         # Apart, because a node that has no room for a retry fails the whole request.
@@ -52,7 +58,7 @@ class Dispatcher:
     def cancel_handlers(self) -> int:
         """Gives their messages back for one lease, because a cancelled handler may go on. Returns their number."""
         now = time.monotonic()
-        jobs = [job for job in self._held if job.is_running and job.began_at <= now and not job.is_overdue]
+        jobs = [job for job in self._running if job.began_at <= now and not job.is_overdue]
         for job in jobs:
             job.is_given_back = job.is_cancelled = job.is_overdue = True
             job.overdue_at = now
@@ -76,11 +82,12 @@ class Dispatcher:
         return Health(contact.state, last_error)
 
     def _is_every_place(self, holds: Callable[[Job], bool]) -> bool:
-        jobs = list(self._held)
+        jobs = list(self._running)
         return len(jobs) >= self._concurrency and all(map(holds, jobs))
 
     async def work(self) -> None:
         """Leaves its error in `fatal`, because a task that raises SystemExit would end the event loop."""
+        self._context = contextvars.copy_context()
         loops = [self._receive(), self._extend(), self._watch(), self._settle_successes(), self._settle_failures()]
         tasks = [asyncio.create_task(loop) for loop in loops]
         try:
@@ -90,7 +97,8 @@ class Dispatcher:
             self.fatal = self.fatal or error
         finally:
             self._has_ended = True
-            for job in self._held:
+            self._waiting.clear()
+            for job in self._running:
                 if job.task:
                     job.task.cancel()
             # In Python 3.10, a timeout can swallow a cancellation of the same moment.
@@ -98,8 +106,12 @@ class Dispatcher:
                 await asyncio.wait(cancelled, timeout=CHECK_S)
             self._transport.close()
 
-    def _free_places(self) -> int:
-        return self._concurrency - len(self._held) - self._reserved
+    def _is_ending(self) -> bool:
+        return self._is_stopping or self.fatal is not None
+
+    def _room(self) -> int:
+        """Negative after the pace has fallen."""
+        return self._concurrency + self._channel.pace.ahead(self._concurrency) - len(self._held) - self._reserved
 
     async def _until_changed(self) -> None:
         self._changed.clear()
@@ -108,7 +120,7 @@ class Dispatcher:
     async def _receive(self) -> None:
         try:
             while not self._is_stopping:
-                count = min(self._free_places(), ITEMS_MAX)
+                count = min(self._room(), ITEMS_MAX)
                 if count > 0:
                     await self._poll(self._channel.receive(count, lambda: self._is_stopping), count, [])
                 else:
@@ -132,18 +144,42 @@ class Dispatcher:
     def _take(self, message: Message) -> None:
         identity = Identity.of(message)
         known = self._newest.get(identity)
-        if known and known.is_running and not known.is_cancelled and not known.message._lease.is_loss_seen:
+        if known in self._running and not known.is_cancelled and not known.message._lease.is_loss_seen:
             known.message._adopt(message)
+            return
+        if known and known in self._waiting:
+            known.message = message
             return
         job = Job(message)
         self._held.add(job)
         self._newest[identity] = job
-        job.is_running = True
-        job.task = asyncio.create_task(self._handle(job))
+        if len(self._running) < self._concurrency:
+            self._start(job)
+        else:
+            self._waiting.append(job)
+
+    def _start(self, job: Job) -> None:
+        self._running.add(job)
+        # Otherwise a handler would inherit the context variables of the handler that has made room for it.
+        job.task = self._context.run(asyncio.create_task, self._handle(job))
+
+    def _start_next(self) -> None:
+        while self._waiting:
+            job = self._waiting.popleft()
+            if not job.message._lease.has_ended():
+                self._start(job)
+                return
+            self._succeeded.put_nowait(Settlement(job, "return"))
+
+    def _return_waiting(self) -> None:
+        """Those that have waited too long, or all if the worker ends."""
+        while self._waiting and (self._is_ending() or time.monotonic() >= self._waiting[0].arrived_at + WAIT_MAX_S):
+            self._succeeded.put_nowait(Settlement(self._waiting.popleft(), "return"))
+            self._channel.pace.note_stall(self._concurrency)
 
     async def _handle(self, job: Job) -> None:
         settlement = Settlement(job, "return") if self._is_stopping else await self._handling.run(job)
-        job.is_running = False
+        self._running.remove(job)
         if job.is_given_back:
             self._release([settlement])
         elif settlement.action in ("finish", "return"):
@@ -153,6 +189,7 @@ class Dispatcher:
         if self._handling.fatal:
             self.fatal = self._handling.fatal
             self.stop()
+        self._start_next()
 
     def _release(self, settlements: list[Settlement]) -> None:
         for settlement in settlements:
@@ -165,15 +202,15 @@ class Dispatcher:
     async def _settle_successes(self) -> None:
         while True:
             settlements = await next_batch(self._succeeded)
-            if self._may_receive_with(settlements):
-                more = min(self._free_places(), ITEMS_MAX - len(settlements))
-                steps = self._channel.finish_and_receive(settlements, len(settlements) + more)
-                await self._poll(steps, more, settlements)
+            count = min(self._room() + len(settlements), ITEMS_MAX)
+            if count > 0 and self._may_receive_with(settlements):
+                steps = self._channel.finish_and_receive(settlements, count)
+                await self._poll(steps, max(count - len(settlements), 0), settlements)
             else:
                 await self._settle(settlements)
 
     def _may_receive_with(self, settlements: list[Settlement]) -> bool:
-        if self._is_stopping or self.fatal:
+        if self._is_ending():
             return False
         return self._channel.is_durable and all(settlement.action == "finish" for settlement in settlements)
 
@@ -198,9 +235,9 @@ class Dispatcher:
         """Apart from `_extend`, which may be waiting for a node."""
         while True:
             await asyncio.sleep(CHECK_S)
-            for job in self._held:
-                if job.is_running:
-                    self._handling.watch(job)
+            self._return_waiting()
+            for job in self._running:
+                self._handling.watch(job)
             if self._is_blocked_for_good():
                 detail = f"all handlers of {self.name} have been overdue for a whole lease: restart the process"
                 raise Stuck("STUCK", detail)
@@ -209,12 +246,12 @@ class Dispatcher:
 
     def _is_blocked_for_good(self) -> bool:
         """Whether overdue handlers keep the worker from working, or from ending."""
-        if (self._is_stopping or self.fatal) and self._held and self._reserved == 0:
+        if self._is_ending() and self._held and self._reserved == 0:
             return all(map(self._is_overdue_by_a_lease, self._held))
         return self._is_every_place(self._is_overdue_by_a_lease)
 
     def _is_overdue_by_a_lease(self, job: Job) -> bool:
-        return job.is_running and time.monotonic() >= job.overdue_at + self._channel.lease_s
+        return job in self._running and time.monotonic() >= job.overdue_at + self._channel.lease_s
 
 
 async def next_batch(ready: asyncio.Queue[Settlement]) -> list[Settlement]:

@@ -87,6 +87,8 @@ class Handling:
                 raise
             # The traceback shows where the handler was waiting.
             raise self._timeout_error(job).with_traceback(cancellation.__traceback__) from None
+        finally:
+            self._channel.pace.note_handler(time.monotonic() - job.began_at)
         # The handler has swallowed the cancellation, and may have left its work undone.
         if job.is_cancelled:
             raise self._timeout_error(job)

@@ -3,7 +3,7 @@
 import asyncio
 import math
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from ._message import Message
@@ -27,11 +27,11 @@ class Identity:
 
 @dataclass(eq=False)
 class Job:
-    """Takes one of the worker's places, from the delivery until the result is settled."""
+    """Lasts from the delivery until the result is settled."""
 
     message: Message
+    arrived_at: float = field(default_factory=time.monotonic)
     task: asyncio.Task[None] | None = None
-    is_running: bool = False
     began_at: float = math.inf
     overdue_at: float = math.inf
     is_overdue: bool = False
@@ -42,11 +42,11 @@ class Job:
     def runs_without_lease(self) -> bool:
         """A lease that no node has answered for may still be held. But none is asked about an overdue handler's."""
         is_end_final = self.is_overdue or self.message._lease.is_end_final
-        return self.is_running and is_end_final and self.message._lease.has_ended()
+        return is_end_final and self.message._lease.has_ended()
 
     def seems_hung(self) -> bool:
         is_long = self.overdue_at == math.inf and time.monotonic() >= self.began_at + HUNG_AFTER_S
-        return self.runs_without_lease() or (self.is_running and is_long)
+        return self.runs_without_lease() or is_long
 
 
 @dataclass
