@@ -500,8 +500,8 @@ impl Channel {
             self.passed_by = self.passed_by.wrapping_add(self.begin.get() - first.get());
             self.begin = first;
         }
-        self.finished = self.finished.split_off_missing(numbers);
-        self.withdrawn = self.withdrawn.split_off_missing(numbers);
+        self.finished.remove_all(numbers);
+        self.withdrawn.remove_all(numbers);
         self.endings.reopen(numbers);
     }
 

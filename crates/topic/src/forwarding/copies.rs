@@ -231,7 +231,7 @@ impl Copies {
     /// The messages below `floor` are finished.
     pub(crate) fn end_resend_of(&mut self, taken: &SeqSet, floor: Seq) {
         if !self.reopened.is_empty() {
-            self.reopened = self.reopened.split_off_missing(taken);
+            self.reopened.remove_all(taken);
             self.reopened.remove_below(floor);
         }
     }
@@ -299,7 +299,7 @@ impl Copies {
 
     fn release_oldest(&mut self) {
         if let Some(oldest) = self.lots.pop_front() {
-            self.numbers = self.numbers.split_off_missing(&oldest.numbers);
+            self.numbers.remove_all(&oldest.numbers);
             self.verdicts.forget(&oldest.numbers);
             for range in oldest.numbers.ranges() {
                 self.deferrals.forget(range);
@@ -323,7 +323,7 @@ impl Copies {
         }
         self.resend_epoch = gap.after.epoch;
         self.reopened.append(&lost);
-        self.numbers = self.numbers.split_off_missing(&lost);
+        self.numbers.remove_all(&lost);
         if let Some(last) = lost.last() {
             self.resend_end = self.resend_end.max(last.next());
         }

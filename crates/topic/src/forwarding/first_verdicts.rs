@@ -35,12 +35,12 @@ impl FirstVerdicts {
     }
 
     pub(crate) fn forget_stored(&mut self, numbers: &SeqSet) {
-        self.stored = self.stored.split_off_missing(numbers);
+        self.stored.remove_all(numbers);
     }
 
     pub(crate) fn forget(&mut self, numbers: &SeqSet) {
         self.forget_stored(numbers);
-        self.ignored = self.ignored.split_off_missing(numbers);
+        self.ignored.remove_all(numbers);
     }
 
     pub(crate) fn size_estimate(&self) -> u64 {

@@ -12,8 +12,8 @@ const BITMAP_BYTES: usize = 8192;
 const RANGE_BYTES: usize = 4;
 /// With more ranges than this the bitmap is the shorter form.
 const RANGES_MAX: usize = BITMAP_BYTES / RANGE_BYTES;
-/// So many numbers are faster one by one than as a range, which goes through their whole block. Consumers that share a
-/// channel finish such short ranges all the time.
+/// So many numbers are faster one by one than as a range or a set, which goes through their whole block. Consumers that
+/// share a channel finish such short ranges all the time.
 const FEW: u64 = 8;
 const KIND_RANGES: u8 = 0;
 const KIND_BITMAP: u8 = 1;
@@ -102,14 +102,10 @@ impl SeqSet {
     /// The numbers that lie in a range.
     #[must_use]
     pub fn within(&self, range: SeqRange) -> Self {
-        let mut within = self.clone();
-        within.remove_below(range.first());
-        if let Some(above) = self
-            .last()
-            .and_then(|last| SeqRange::new(range.last().min(last).next(), last))
-        {
-            within.remove_range(above);
-        }
+        let spanned = self.first().zip(self.last());
+        let spanned = spanned.and_then(|(first, last)| SeqRange::new(range.first().max(first), range.last().min(last)));
+        let mut within = spanned.map(Self::from).unwrap_or_default();
+        within.split_off_missing(self);
         within
     }
 
@@ -176,6 +172,9 @@ impl SeqSet {
         if self.is_empty() || other.is_empty() {
             return 0;
         }
+        if other.count <= FEW {
+            return other.iter().filter(|seq| self.contains(*seq)).count() as u64;
+        }
         self.numbers.intersection_len(&other.numbers)
     }
 
@@ -216,7 +215,14 @@ impl SeqSet {
 
     /// Removes and returns everything that another set does not have.
     pub fn split_off_missing(&mut self, other: &Self) -> Self {
-        let missing = &self.numbers - &other.numbers;
+        let missing = if self.count <= FEW {
+            self.numbers
+                .iter()
+                .filter(|number| !other.numbers.contains(*number))
+                .collect()
+        } else {
+            &self.numbers - &other.numbers
+        };
         self.numbers -= &missing;
         let count = missing.len();
         self.count -= count;
@@ -228,14 +234,20 @@ impl SeqSet {
 
     /// Removes everything that another set has.
     pub(crate) fn remove_all(&mut self, other: &Self) {
+        if other.count <= FEW {
+            return other.iter().for_each(|seq| _ = self.remove(seq));
+        }
+        self.count -= self.count_common(other);
         self.numbers -= &other.numbers;
-        self.count = self.numbers.len();
     }
 
     /// Adds everything that another set has.
     pub fn append(&mut self, other: &Self) {
+        if other.count <= FEW {
+            return other.iter().for_each(|seq| _ = self.add(seq));
+        }
+        self.count += other.count - self.count_common(other);
         self.numbers |= &other.numbers;
-        self.count = self.numbers.len();
     }
 
     /// About how many bytes [`encode`](Self::encode) writes, at worst: a range takes four, and numbers that are
@@ -405,6 +417,29 @@ mod tests {
         assert_eq!(reader.remaining(), 0);
         assert_eq!(decoded.iter().collect::<Vec<_>>(), set.iter().collect::<Vec<_>>());
         assert_eq!(encoded(&decoded), bytes);
+    }
+
+    /// A block of 20,000 runs would be walked at each change. As a bitmap it takes constant time, and 8 KiB.
+    #[test]
+    fn scattered_numbers_that_come_as_short_ranges_make_no_runs() {
+        let mut set = SeqSet::default();
+        for first in (0..65_000).step_by(5) {
+            set.append(&range(first, first + 2).into());
+        }
+        assert_eq!(set.len(), 39_000);
+        assert!(set.numbers.serialized_size() < BITMAP_BYTES + 100);
+    }
+
+    #[test]
+    fn the_count_follows_operations_with_small_and_large_sets() {
+        for last in [103, 5_000] {
+            let (mut set, other) = (SeqSet::from(range(0, 101)), SeqSet::from(range(100, last)));
+            set.append(&other);
+            assert_eq!((set.len(), set.numbers.len()), (last + 1, last + 1));
+            assert_eq!(set.within(range(100, u64::MAX)), other);
+            set.remove_all(&range(100, last + 2).into());
+            assert_eq!(set, range(0, 99).into());
+        }
     }
 
     #[test]
