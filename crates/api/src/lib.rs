@@ -55,6 +55,9 @@ pub const DUPLICATES_HEADER: &str = "x-nsq-duplicates";
 /// Header of the answer to `/pub`, `/mpub`, `/receive` and `/settle`: `true` if another node leads the topic.
 pub const NOT_LEADER_HEADER: &str = "x-nsq-not-leader";
 
+/// Header of a request that a client sends to this node only to find a topic's leader. A forwarding node refuses it.
+pub const SEEKS_LEADER_HEADER: &str = "x-nsq-seeks-leader";
+
 /// Header of the answer to `/mpub`: the header of the request that has had no effect.
 pub const IGNORED_HEADER: &str = "x-nsq-ignored";
 

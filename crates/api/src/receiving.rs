@@ -122,6 +122,11 @@ pub struct Received {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schema(required = false)]
     pub durable: bool,
+    /// True if there are messages, and the channel's settings let a worker take more than it can begin at once.
+    /// Otherwise absent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(required = false)]
+    pub prefetch: bool,
     /// As from `/settle`. Absent if the request has no items.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]

@@ -31,7 +31,7 @@ use nsquorum_access::Target;
 use nsquorum_admin::{Admin, Backups, query, refusal};
 use nsquorum_api::export::{Page, PageStart};
 use nsquorum_api::v1::Route;
-use nsquorum_api::{DUPLICATE_HEADER, Effect, MESSAGE_ID_HEADER, NOT_LEADER_HEADER, Parameters};
+use nsquorum_api::{DUPLICATE_HEADER, Effect, MESSAGE_ID_HEADER, NOT_LEADER_HEADER, Parameters, SEEKS_LEADER_HEADER};
 use nsquorum_broker::{Broker, ClientDescription, FORWARDER_AGENT, Health, NodeDescription};
 use nsquorum_http::{
     AuditEntry, Gate, HttpError, Method, Port, Reply, Request, Resolution, Response, RouteOfNsq, RoutedReply, Service,
@@ -183,6 +183,12 @@ impl HttpFrontend {
             _ => None,
         };
         let with_detail = |error| Ok(refusal(&error));
+        // Its `OK` means one disk, which a client accepts only when the cluster does not answer.
+        if request.headers().contains_key(SEEKS_LEADER_HEADER)
+            && let Err(error) = self.broker.refuse_if_forwarding()
+        {
+            return with_detail(error);
+        }
         match endpoint {
             Endpoint::Ping => Ok(self.ping()),
             Endpoint::Ready => Ok(self.ready().await),

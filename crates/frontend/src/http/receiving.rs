@@ -173,6 +173,9 @@ impl HttpFrontend {
             signing: self.signing()?,
             of,
         };
+        // A leader of the previous release does not know which settings forbid it.
+        let prefetch = self.broker.cluster().has_current_level()
+            && answer.messages.last().is_some_and(|last| last.delivery.allows_prefetch);
         let messages = answer.messages.into_iter().map(|Polled { group, id, delivery }| {
             let keys = delivery.keys.as_deref().cloned().unwrap_or_default();
             if crc32c::crc32c(&delivery.body) != delivery.crc32c || !keys.headers.is_intact() {
@@ -201,6 +204,7 @@ impl HttpFrontend {
         Ok(json(&Received {
             messages,
             durable: answer.is_durable,
+            prefetch,
             results: settled.results,
             cut: settled.cut,
         }))

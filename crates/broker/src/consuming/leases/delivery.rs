@@ -35,8 +35,9 @@ pub struct Delivery {
     /// On a channel with dead letters or order, and on a view: the most attempts that the client is shown, so that it
     /// never gives up by itself. Such a message is not sampled away either.
     pub attempts_max: Option<Attempts>,
-    /// Whether it has come from a leader on another node, which answers a
-    /// [`round_trip`](crate::SubscriptionHandle::round_trip), and its channel has no limits.
+    /// Whether its channel's rules let the consumer take messages before it has room for them. For a connection, it
+    /// must also come from a leader on another node, which answers a
+    /// [`round_trip`](crate::SubscriptionHandle::round_trip).
     pub allows_prefetch: bool,
     /// Whether a failure would make it a dead letter.
     pub is_last_attempt: bool,

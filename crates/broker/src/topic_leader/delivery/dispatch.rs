@@ -343,6 +343,12 @@ fn hand_out(
             ..message.keys
         }));
     }
+    let gains_by_prefetch = if consumer.is_poll() {
+        // A worker's crash costs what it has fetched ahead an attempt, which must not be able to bury that.
+        rules.max_attempts.is_none_or(|limit| limit.get() > 1) && !rules.shares_last_attempt
+    } else {
+        consumer.id.node.is_some()
+    };
     let delivery = Delivery {
         keys,
         token,
@@ -351,7 +357,7 @@ fn hand_out(
         crc32c: message.crc32c,
         attempts_max: shown_attempts_max(channel),
         is_last_attempt: rules.max_attempts.is_some_and(|limit| token.attempts >= limit),
-        allows_prefetch: consumer.id.node.is_some() && rules.rate.is_none() && rules.max_in_flight.is_none(),
+        allows_prefetch: gains_by_prefetch && rules.rate.is_none() && rules.max_in_flight.is_none(),
     };
     let (weight_bytes, subscription) = (delivery.weight_bytes(), consumer.id.subscription);
     let frame = match consumer.recipient() {
