@@ -2,27 +2,26 @@ import com.google.gson.Gson;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.List;
-import java.util.concurrent.ThreadLocalRandom;
-import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.CountDownLatch;
 import nsquorum.Client;
 import nsquorum.Refused;
 import nsquorum.Unavailable;
 import nsquorum.Worker;
 
-/** Measures once for each line of its input, so that the JVM stays warm between rounds. */
+/** Works through the Java library. drivers.py describes its input and output. */
 final class Load {
-    private static final long WARM_UP_MS = 300;
+    private static final int NUMBER_START = 12;
+    private static final int NUMBER_DIGITS = 24;
 
-    /** With a {@code concurrency} of 0, no worker runs. */
-    record Order(String address, String topic, double seconds, int size, int publishers, int concurrency) {}
-
-    record Figures(double rate, double handledRate, long unfinished) {}
-
-    private final AtomicLong published = new AtomicLong();
-    private final AtomicLong handled = new AtomicLong();
-    private volatile boolean isOver;
+    record Order(String[] servers, String topic, String bodies, int count, int places, int handlerMs) {}
 
     public static void main(String[] arguments) throws IOException, InterruptedException {
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
@@ -33,56 +32,58 @@ final class Load {
         var input = new BufferedReader(new InputStreamReader(System.in));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             Order order = gson.fromJson(line, Order.class);
-            try (Client queue = Client.builder(order.address).build()) {
-                System.out.println(gson.toJson(new Load().measure(queue, order)));
+            List<String> lines = order.bodies.isEmpty() ? List.of() : Files.readAllLines(Path.of(order.bodies));
+            List<byte[]> bodies = lines.stream().map(body -> body.getBytes(StandardCharsets.UTF_8)).toList();
+            Collection<Integer> numbers = new ConcurrentLinkedQueue<>();
+            try (Client queue = Client.builder(order.servers).build()) {
+                System.out.println("ready");
+                input.readLine();
+                if (bodies.isEmpty()) {
+                    drain(queue, order, numbers);
+                } else {
+                    publish(queue, order, bodies);
+                }
             }
+            System.out.println(gson.toJson(numbers));
         }
     }
 
-    private Figures measure(Client queue, Order order) throws InterruptedException {
-        List<Thread> threads = new ArrayList<>();
-        Worker worker = queue.worker(order.topic, "c", message -> handled.incrementAndGet());
-        if (order.concurrency > 0) {
-            threads.add(new Thread(() -> work(worker.concurrency(order.concurrency))));
-        }
-        for (int count = 0; count < order.publishers; count++) {
-            threads.add(new Thread(() -> publish(queue, order)));
-        }
-        threads.forEach(Thread::start);
-        Thread.sleep(WARM_UP_MS);
-        long began = System.nanoTime();
-        long publishedBefore = published.get();
-        long handledBefore = handled.get();
-        Thread.sleep((long) (order.seconds * 1000));
-        double seconds = (System.nanoTime() - began) / 1e9;
-        double rate = (published.get() - publishedBefore) / seconds;
-        double handledRate = (handled.get() - handledBefore) / seconds;
-        worker.stop();
-        isOver = true;
-        for (Thread thread : threads) {
-            thread.join();
-        }
-        return new Figures(rate, handledRate, published.get() - handled.get());
-    }
-
-    private void publish(Client queue, Order order) {
-        byte[] body = new byte[order.size];
-        try {
-            while (!isOver) {
-                ThreadLocalRandom.current().nextBytes(body);
-                queue.publish(order.topic, body);
-                published.incrementAndGet();
+    private static void drain(Client queue, Order order, Collection<Integer> numbers) throws InterruptedException {
+        var left = new CountDownLatch(order.count);
+        Worker worker = queue.worker(order.topic, "c", message -> {
+            if (order.handlerMs > 0) {
+                Thread.sleep(order.handlerMs);
             }
-        } catch (Refused | Unavailable error) {
-            throw new IllegalStateException(error);
+            String number = new String(message.body(), NUMBER_START, NUMBER_DIGITS, StandardCharsets.UTF_8);
+            numbers.add(Integer.parseInt(number));
+            left.countDown();
+        });
+        worker.concurrency(order.places).start();
+        left.await();
+        System.out.println("done");
+        if (!worker.close(Duration.ofSeconds(30))) {
+            throw new IllegalStateException("the worker does not end");
         }
     }
 
-    private static void work(Worker worker) {
-        try {
-            worker.run();
-        } catch (Refused error) {
-            throw new IllegalStateException(error);
+    private static void publish(Client queue, Order order, List<byte[]> bodies) throws InterruptedException {
+        List<Thread> publishers = new ArrayList<>();
+        for (int place = 0; place < order.places; place++) {
+            int first = place;
+            publishers.add(new Thread(() -> {
+                try {
+                    for (int number = first; number < order.count; number += order.places) {
+                        queue.publish(order.topic, bodies.get(number));
+                    }
+                } catch (Refused | Unavailable error) {
+                    throw new IllegalStateException(error);
+                }
+            }));
         }
+        publishers.forEach(Thread::start);
+        for (Thread publisher : publishers) {
+            publisher.join();
+        }
+        System.out.println("done");
     }
 }

@@ -1,161 +1,151 @@
-"""Compares the libraries with pynsq and go-nsq in interleaved rounds, on three nodes without TLS.
+"""Holds the libraries, with their defaults, against go-nsq: ordered invoices on three new nodes without TLS.
 
-Run it as `tests/run bench/libraries/main.py`. Every publisher waits for each answer of the topic's leader.
+Run it as `tests/run bench/libraries/main.py`. NSQUORUM_BIN names the server, and BENCH_CHECKOUT another checkout whose
+libraries to measure. Only go-nsq is told the leader. Ends with status 1 if a message is missing, doubled or misordered.
 """
 
 import argparse
+import contextlib
+import itertools
 import json
 import os
-import statistics
-import subprocess
+import signal
 import sys
 import tempfile
+import time
 from collections import defaultdict
-from collections.abc import Callable
+from dataclasses import astuple, dataclass, replace
 from pathlib import Path
+from statistics import median
 
-from harness.checks import check
-from harness.http_client import call, get_json
-from harness.nodes import Node, start_nodes
-from harness.processes import PATIENCE_S, stop_all
-from harness.waiting import until, wait_for
+from cluster import NODES, Cluster, Failure, port_of
+from comparison import settle
+from forwarding import http, http_addresses, stats_of
+from results import number
+from systems import await_nsquorum, start_nsquorum
 
-# The Go load derives these names from its default prefix.
-TOPIC = "bench-0"
-CHANNEL = "c"
-BODY_BYTES = 200
-PUBLISHERS = 64
-CONCURRENCY = 256
-RATIOS = {
-    "Python": "pynsq",
-    "Java": "go-nsq",
-    "Java worker": "Java beside the worker",
-    "Go alone": "go-nsq alone",
-    "Go": "go-nsq",
-    "Go worker": "Go beside the worker",
-}
+from drivers import CLIENTS, Driver, Figures, Order, driver
+from works import WORKS, Work, bodies_of, check_handled
 
-Figures = dict[str, float]
+TOPIC_SETTINGS = "dedup_key=json:/seller,json:/number&order_key=json:/customer"
+CHANNEL_SETTINGS = "order=on&max_attempts=8&retry=1m&http_receive=on"
+BATCH_KILOBYTES = 500
+FINISH_SECONDS_MAX = 10
+topic_numbers = itertools.count()
 
 
-def figures_of(*command: object) -> Figures:
-    return json.loads(subprocess.check_output([str(part) for part in command], timeout=2 * PATIENCE_S))
-
-
-def order_for(leader: Node, seconds: float, publishers: int, concurrency: int) -> str:
-    order = {"address": leader.http, "topic": TOPIC, "seconds": seconds, "size": BODY_BYTES}
-    return json.dumps(order | {"publishers": publishers, "concurrency": concurrency})
-
-
+@dataclass
 class Bench:
-    def __init__(self, nodes: list[Node], java: subprocess.Popen[str]) -> None:
-        self.nodes = nodes
-        self.java = java
-        self.post(f"/channel/configure?topic={TOPIC}&channel={CHANNEL}&http_receive=on")
+    cluster: Cluster
+    drivers: dict[str, Driver]
 
-    def post(self, path: str) -> None:
-        status, body = call(self.nodes[0].http, "POST", path)
-        check(status == 200, f"{path}: {status} {body}")
+    def leader_of(self, topic: str) -> int:
+        status = json.loads(http(self.cluster, "GET", "/cluster/status"))
+        leaders = [each["leader"] for each in status["topics"] if each["name"] == topic]
+        ports = [str(node["tcp_port"]) for node in status["nodes"] if node["id"] in leaders]
+        if not ports:
+            raise Failure(f"{topic} has no leader")
+        return [port_of(address) for address in self.cluster.addresses].index(ports[0])
 
-    def find_leader(self) -> Node | None:
-        status = get_json(self.nodes[0].http, "/cluster/status")
-        leaders = [topic["leader"] for topic in status["topics"]]
-        ports = [node["tcp_port"] for node in status["nodes"] if node["id"] in leaders]
-        return next((node for node in self.nodes if node.ports.port() in ports), None)
+    def prepare(self, work: Work) -> Order:
+        """Makes a new topic. A library's first address is a follower's."""
+        topic = f"t-{next(topic_numbers)}"
+        http(self.cluster, "POST", f"/topic/configure?topic={topic}&{TOPIC_SETTINGS}")
+        http(self.cluster, "POST", f"/channel/configure?topic={topic}&channel=c&{CHANNEL_SETTINGS}")
+        leader = self.leader_of(topic)
+        servers = [http_addresses(self.cluster)[(leader + 1 + node) % len(NODES)] for node in NODES]
+        order = Order(servers, self.cluster.addresses[leader], topic, "", work.count, work.places, work.handler_ms)
+        bodies = bodies_of(work)
+        if work.is_publishing:
+            file = self.cluster.folder / "bodies"
+            file.write_bytes(b"\n".join(bodies))
+            return replace(order, bodies=str(file))
+        batch = BATCH_KILOBYTES // work.kilobytes
+        for first in range(0, work.count, batch):
+            http(self.cluster, "POST", f"/mpub?topic={topic}", leader, b"\n".join(bodies[first : first + batch]))
+        return order
 
-    def begin(self) -> Node:
-        """Empties the channel, and returns the leader."""
-        self.post(f"/channel/empty?topic={TOPIC}&channel={CHANNEL}")
-        return wait_for("a leader", self.find_leader)
+    def await_empty(self, topic: str) -> None:
+        """What is left was stored twice, or its finish was lost."""
+        end = time.monotonic() + FINISH_SECONDS_MAX
+        while True:
+            channels = stats_of(self.cluster, topic, self.leader_of(topic))["channels"]
+            [channel] = (each for each in channels if each["channel_name"] == "c")
+            if not (left := channel["depth"] + channel["in_flight_count"] + channel["deferred_count"]):
+                return
+            if time.monotonic() > end:
+                raise Failure(f"{left} messages are left in the channel")
+            time.sleep(0.05)
 
-    def checked(self, leader: Node, figures: Figures) -> Figures:
-        def has_all() -> bool | str:
-            depth = get_json(leader.http, "/stats?format=json")["topics"][0]["channels"][0]["depth"]
-            return depth == figures["unfinished"] or f"a depth of {depth}"
-
-        check(self.find_leader() is leader, "the leader has changed during a measurement")
-        until(has_all, f"the channel holds {figures['unfinished']} messages")
+    def measure(self, work: Work, client: str) -> Figures:
+        pids = [process.pid for process in self.cluster.processes.values()]
+        try:
+            order = self.prepare(work)
+            settle(self.cluster)
+            figures, numbers = self.drivers[client].work(order, pids)
+            if work.is_publishing:
+                _, numbers = self.drivers["go-nsq"].work(replace(order, bodies="", places=64), pids)
+            check_handled(work, numbers)
+            self.await_empty(order.topic)
+        except Failure as error:
+            raise Failure(f"{work.title}, {client}: {error}") from error
+        http(self.cluster, "POST", f"/topic/delete?topic={order.topic}")
         return figures
 
-    def python_load(self, library: str, seconds: float) -> float:
-        leader = self.begin()
-        python = os.environ["BENCH_PYNSQ_PYTHON"] if library == "pynsq" else sys.executable
-        address = leader.tcp if library == "pynsq" else leader.http
-        program = Path(__file__).with_name("python_load.py")
-        return self.checked(leader, figures_of(python, program, library, address, TOPIC, seconds, BODY_BYTES))["rate"]
 
-    def go_nsq_load(self, seconds: float, publishers: int) -> float:
-        """This load checks by itself that its messages are stored."""
-        self.begin()
-        flags = ["-system=nsquorum", f"-publishers={publishers}", f"-size={BODY_BYTES}", f"-duration={seconds}s"]
-        for node in self.nodes:
-            flags += [f"-addr={node.tcp}", f"-http-addr={node.http}"]
-        return figures_of(os.environ["BENCH_GO_LOAD"], *flags)["rate"]
-
-    def go_load(self, seconds: float, publishers: int, concurrency: int) -> Figures:
-        leader = self.begin()
-        order = order_for(leader, seconds, publishers, concurrency)
-        return self.checked(leader, figures_of(os.environ["BENCH_GO_LIBRARY"], order))
-
-    def java_load(self, seconds: float, concurrency: int) -> Figures:
-        leader = self.begin()
-        assert self.java.stdout
-        print(order_for(leader, seconds, PUBLISHERS, concurrency), file=self.java.stdin, flush=True)
-        return self.checked(leader, json.loads(self.java.stdout.readline()))
-
-    def round(self, seconds: float, is_reversed: bool) -> Figures:
-        loads: dict[str, Callable[[], float]] = {
-            "pynsq": lambda: self.python_load("pynsq", seconds),
-            "Python": lambda: self.python_load("nsquorum", seconds),
-            "go-nsq alone": lambda: self.go_nsq_load(seconds, 1),
-            "Go alone": lambda: self.go_load(seconds, 1, 0)["rate"],
-            "Go": lambda: self.go_load(seconds, PUBLISHERS, 0)["rate"],
-            "go-nsq": lambda: self.go_nsq_load(seconds, PUBLISHERS),
-            "Java": lambda: self.java_load(seconds, 0)["rate"],
-        }
-        rates = {name: loads[name]() for name in (reversed(loads) if is_reversed else loads)}
-        java = self.java_load(seconds, CONCURRENCY)
-        rates |= {"Java beside the worker": java["rate"], "Java worker": java["handledRate"]}
-        go = self.go_load(seconds, PUBLISHERS, CONCURRENCY)
-        return rates | {"Go beside the worker": go["rate"], "Go worker": go["handledRate"]}
+def report(rounds: dict[tuple[Work, str], list[Figures]]) -> None:
+    print("| work | client | messages/s | of go-nsq's (range) | nodes, µs a message | client, µs a message |")
+    print("|---|---|---:|---:|---:|---:|")
+    for (work, client), ours in rounds.items():
+        rate, nodes_us, client_us = (number(median(values)) for values in zip(*map(astuple, ours), strict=True))
+        shares = [our.rate / their.rate for our, their in zip(ours, rounds[work, "go-nsq"], strict=True)]
+        share = "" if client == "go-nsq" else f"{median(shares):.2f} ({min(shares):.2f} to {max(shares):.2f})"
+        print(f"| {work.title} | {client} | {rate} | {share} | {nodes_us} | {client_us} |")
 
 
-def report(rates: dict[str, list[float]]) -> None:
-    print("\n| load | messages/s | compared with | messages/s | ratio: median (range) |\n|---|---:|---|---:|---|")
-    for ours, theirs in RATIOS.items():
-        ratios = [our / their for our, their in zip(rates[ours], rates[theirs], strict=True)]
-        cells = [f"{name} | {statistics.median(rates[name]):,.0f}" for name in (ours, theirs)]
-        print(f"| {' | '.join(cells)} | {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f}) |")
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("--rows", nargs="+", choices=WORKS, default=list(WORKS), metavar="ROW", help=f"{' '.join(WORKS)} (all)")
+    add("--libraries", nargs="+", choices=CLIENTS[1:], default=CLIENTS[1:], help="(all)")
+    add("--rounds", type=int, default=3, help="interleaved; the figures are their medians (%(default)s)")
+    add("--scale", type=float, default=1, help="multiplies the messages of each row (%(default)s)")
+    options = parser.parse_args()
+    if options.rounds < 1 or not options.scale >= 0.01:
+        parser.error("--rounds must be at least 1, and --scale at least 0.01")
+    return options
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=6)
-    parser.add_argument("--seconds", type=float, default=2.5, help="of each measurement")
-    parser.add_argument("--warm-up", type=float, default=45, help="seconds in which the JVM compiles")
-    options = parser.parse_args()
-    if options.rounds < 1 or options.seconds <= 0 or options.warm_up <= 0:
-        parser.error("--rounds, --seconds and --warm-up must be positive")
-    rates = defaultdict(list)
-    command = ["java", "-cp", os.environ["BENCH_CLASSPATH"], "Load"]
-    with (
-        tempfile.TemporaryDirectory(prefix="nsquorum-bench-") as folder,
-        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as java,
-    ):
-        try:
-            bench = Bench(start_nodes(os.environ["NSQUORUM_BIN"], folder, 3), java)
-            # In parts, because new connections and threads make the JVM compile again.
-            for concurrency in (CONCURRENCY, 0, CONCURRENCY):
-                bench.java_load(options.warm_up / 3, concurrency)
-            for number in range(options.rounds):
-                measured = bench.round(options.seconds, is_reversed=number % 2 == 1)
-                print(", ".join(f"{name} {rate:.0f}" for name, rate in measured.items()))
-                for name, rate in measured.items():
-                    rates[name].append(rate)
-        finally:
-            stop_all()
-    report(rates)
+    options = parse()
+    # An exit unwinds the stack, which ends the servers.
+    for ending in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(ending, lambda received, _: sys.exit(128 + received))
+    works = [
+        replace(work, count=int(work.count * options.scale)) for name, work in WORKS.items() if name in options.rows
+    ]
+    clients = [client for client in CLIENTS if client in ("go-nsq", *options.libraries)]
+    rounds = defaultdict(list)
+    with contextlib.ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="nsquorum-bench-"))
+        cluster = stack.enter_context(Cluster(Path(folder)))
+        start_nsquorum(cluster, os.environ["NSQUORUM_BIN"])
+        await_nsquorum(cluster, "ready")
+        bench = Bench(cluster, {client: stack.enter_context(driver(client)) for client in clients})
+        if "java" in clients:
+            print("warming up the JVM", file=sys.stderr)
+            for work in works:
+                bench.measure(work, "java")
+        for turn, work in itertools.product(range(options.rounds), works):
+            for client in reversed(clients) if turn % 2 else clients:
+                rounds[work, client].append(bench.measure(work, client))
+            rates = ", ".join(f"{client} {number(rounds[work, client][-1].rate)}" for client in clients)
+            print(f"round {turn + 1}, {work.title}: {rates}", file=sys.stderr)
+    report(rounds)
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except (Failure, OSError) as error:
+        sys.exit(f"error: {error}")

@@ -1,12 +1,17 @@
 # shellcheck shell=bash
-# The libraries' rates beside those of pynsq and go-nsq: `tests/run bench/libraries/main.py`.
+# The libraries beside go-nsq: `tests/run bench/libraries/main.py --help`.
 use_nsquorum
 require_tools go java
-python_client tests/nsq/interop/python/requirements.txt
-export BENCH_PYNSQ_PYTHON="${client_python:?}"
+checkout="$(realpath "${BENCH_CHECKOUT:-.}")"
+# These functions build the libraries of the checkout that they are read from.
+# shellcheck source=tests/harness/clients.sh
+. "$checkout/tests/harness/clients.sh"
 python_library
 java_library bench/libraries
-go_library bench/compare/load
-export BENCH_GO_LOAD="${library_go:?}"
-go_library bench/libraries/go
-export BENCH_CLASSPATH="${library_classpath:?}" BENCH_GO_LIBRARY="${library_go:?}"
+module="$clients_cache/bench-libraries-$(content_hash - <<<"$checkout")"
+cp bench/libraries/go/go.mod "$module.mod"
+cp bench/libraries/go/go.sum "$module.sum"
+go mod edit "-replace=nsquorum.invalid/nsquorum=$checkout/clients/go" "$module.mod"
+go_library bench/libraries/go "-modfile=$module.mod"
+PYTHONPATH+=":$PWD/bench/compare"
+export BENCH_CLASSPATH="${library_classpath:?}" BENCH_GO="${library_go:?}"

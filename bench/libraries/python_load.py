@@ -1,67 +1,86 @@
-"""One waiting publisher: python_load.py pynsq|nsquorum ADDRESS TOPIC SECONDS BYTES. Prints its rate and its count."""
+"""Works through the Python library: python_load.py threads|asyncio. drivers.py describes its input and output."""
 
 import asyncio
 import json
-import os
 import sys
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-WARM_UP_S = 0.3
+from drivers import NUMBER, Order
 
-
-class Meter:
-    def __init__(self, seconds: float) -> None:
-        self.seconds = seconds
-        self.times: list[float] = []
-
-    def goes_on(self) -> bool:
-        """Counts one stored message."""
-        self.times.append(time.monotonic())
-        return self.times[-1] < self.times[0] + WARM_UP_S + self.seconds
-
-    def rate(self) -> float:
-        return sum(at > self.times[0] + WARM_UP_S for at in self.times) / self.seconds
+# The tests' interpreter has OpenTelemetry, which a plain installation lacks.
+sys.modules["opentelemetry"] = None  # type: ignore[assignment]
+import nsquorum  # noqa: E402
 
 
-def with_nsquorum(address: str, topic: str, size: int, meter: Meter) -> None:
-    # The tests' interpreter has OpenTelemetry, which a plain installation lacks.
-    sys.modules["opentelemetry"] = None  # type: ignore[assignment]
-    import nsquorum
+def with_threads(order: Order, bodies: list[bytes], numbers: list[int]) -> None:
+    done = threading.Event()
 
-    with nsquorum.Client(address) as queue:
-        queue.publish(topic, os.urandom(size))
-        while meter.goes_on():
-            queue.publish(topic, os.urandom(size))
+    def handle(message: nsquorum.Message) -> None:
+        if order.handlerMs:
+            time.sleep(order.handlerMs / 1000)
+        numbers.append(int(message.body[NUMBER]))
+        if len(numbers) >= order.count:
+            done.set()
 
+    def publish(first: int) -> None:
+        for body in bodies[first :: order.places]:
+            queue.publish(order.topic, body)
 
-async def with_pynsq(address: str, topic: str, size: int, meter: Meter) -> None:
-    import nsq
-
-    writer = nsq.Writer([address])
-    ended = asyncio.get_running_loop().create_future()
-
-    def on_answer(_: object, answer: object) -> None:
-        if answer != b"OK":
-            ended.set_exception(RuntimeError(answer))
-        elif meter.goes_on():
-            writer.pub(topic, os.urandom(size), on_answer)
+    with nsquorum.Client(order.servers) as queue:
+        input("ready\n")
+        if bodies:
+            with ThreadPoolExecutor(order.places) as publishers:
+                list(publishers.map(publish, range(order.places)))
+            print("done")
         else:
-            ended.set_result(None)
+            worker = queue.worker(order.topic, "c", handle, concurrency=order.places)
+            worker.start()
+            done.wait()
+            print("done")
+            worker.close()
 
-    while not writer.conns:
-        await asyncio.sleep(0.01)
-    writer.pub(topic, os.urandom(size), on_answer)
-    await ended
+
+async def with_asyncio(order: Order, bodies: list[bytes], numbers: list[int]) -> None:
+    done = asyncio.Event()
+
+    async def handle(message: nsquorum.Message) -> None:
+        if order.handlerMs:
+            await asyncio.sleep(order.handlerMs / 1000)
+        numbers.append(int(message.body[NUMBER]))
+        if len(numbers) >= order.count:
+            done.set()
+
+    async def publish(first: int) -> None:
+        for body in bodies[first :: order.places]:
+            await queue.publish(order.topic, body)
+
+    async with nsquorum.AsyncClient(order.servers) as queue:
+        input("ready\n")
+        if bodies:
+            await asyncio.gather(*map(publish, range(order.places)))
+            print("done")
+        else:
+            worker = queue.worker(order.topic, "c", handle, concurrency=order.places)
+            worker.start()
+            await done.wait()
+            print("done")
+            await worker.close()
 
 
-def main(library: str, address: str, topic: str, seconds: str, size: str) -> None:
-    meter = Meter(float(seconds))
-    if library == "pynsq":
-        asyncio.run(with_pynsq(address, topic, int(size), meter))
-    else:
-        with_nsquorum(address, topic, int(size), meter)
-    print(json.dumps({"rate": meter.rate(), "unfinished": len(meter.times)}))
+def main(kind: str) -> None:
+    for line in sys.stdin:
+        order = Order(**json.loads(line))
+        bodies = Path(order.bodies).read_bytes().splitlines() if order.bodies else []
+        numbers: list[int] = []
+        if kind == "asyncio":
+            asyncio.run(with_asyncio(order, bodies, numbers))
+        else:
+            with_threads(order, bodies, numbers)
+        print(json.dumps(numbers))
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main(sys.argv[1])

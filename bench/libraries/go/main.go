@@ -1,32 +1,35 @@
-// Load measures the Go library once: load ORDER. The order and the printed figures are JSON, as for Load.java.
+// Load works through go-nsq or the Go library: load go-nsq|library. ../drivers.py describes its input and output.
 package main
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"log"
-	"math/rand"
 	"os"
+	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/nsqio/go-nsq"
 	"nsquorum.invalid/nsquorum"
 )
 
-const warmUp = 300 * time.Millisecond
+const numberStart, numberEnd = 12, 36
 
-// With a Concurrency of 0, no worker runs.
 type order struct {
-	Address, Topic                string
-	Seconds                       float64
-	Size, Publishers, Concurrency int
+	Servers                  []string
+	Leader, Topic, Bodies    string
+	Count, Places, HandlerMs int
 }
 
-var (
-	published, handled atomic.Int64
-	isOver             atomic.Bool
-)
+type client interface {
+	publish(body []byte) error
+	consume(handle func(body []byte)) (stop func())
+	close()
+}
 
 func check(err error) {
 	if err != nil {
@@ -34,54 +37,110 @@ func check(err error) {
 	}
 }
 
-func publish(queue *nsquorum.Client, o order) {
-	random := rand.New(rand.NewSource(rand.Int63()))
-	body := make([]byte, o.Size)
-	for !isOver.Load() {
-		random.Read(body)
-		_, err := queue.Publish(context.Background(), o.Topic, body, nil)
-		check(err)
-		published.Add(1)
-	}
+func must[T any](value T, err error) T {
+	check(err)
+	return value
 }
 
-func handle(context.Context, *nsquorum.Message) error {
-	handled.Add(1)
-	return nil
+type goNSQ struct {
+	order
+	producer *nsq.Producer
+}
+
+func newGoNSQ(o order) client {
+	producer := must(nsq.NewProducer(o.Leader, nsq.NewConfig()))
+	producer.SetLoggerLevel(nsq.LogLevelError)
+	return goNSQ{o, producer}
+}
+
+func (c goNSQ) publish(body []byte) error { return c.producer.Publish(c.Topic, body) }
+func (c goNSQ) close()                    { c.producer.Stop() }
+
+func (c goNSQ) consume(handle func([]byte)) func() {
+	config := nsq.NewConfig()
+	config.MaxInFlight = c.Places
+	consumer := must(nsq.NewConsumer(c.Topic, "c", config))
+	consumer.SetLoggerLevel(nsq.LogLevelError)
+	consumer.AddConcurrentHandlers(nsq.HandlerFunc(func(m *nsq.Message) error { handle(m.Body); return nil }), c.Places)
+	check(consumer.ConnectToNSQD(c.Leader))
+	return func() { consumer.Stop(); <-consumer.StopChan }
+}
+
+type library struct {
+	order
+	queue *nsquorum.Client
+}
+
+func newLibrary(o order) client {
+	return library{o, must(nsquorum.NewClient(nsquorum.Config{Servers: o.Servers}))}
+}
+
+func (c library) publish(body []byte) error {
+	_, err := c.queue.Publish(context.Background(), c.Topic, body, nil)
+	return err
+}
+
+func (c library) close() { c.queue.Close() }
+
+func (c library) consume(handle func([]byte)) func() {
+	handler := func(_ context.Context, m *nsquorum.Message) error { handle(m.Body); return nil }
+	worker := c.queue.Worker(c.Topic, "c", handler, &nsquorum.WorkerOptions{Concurrency: c.Places})
+	check(worker.Start(context.Background()))
+	return func() { check(worker.Close(context.Background())) }
+}
+
+func publish(c client, o order, bodies [][]byte) {
+	var publishers sync.WaitGroup
+	publishers.Add(o.Places)
+	for first := 0; first < o.Places; first++ {
+		go func(first int) {
+			defer publishers.Done()
+			for number := first; number < o.Count; number += o.Places {
+				check(c.publish(bodies[number]))
+			}
+		}(first)
+	}
+	publishers.Wait()
+	fmt.Println("done")
+}
+
+func drain(c client, o order) (numbers []int) {
+	var lock sync.Mutex
+	done := make(chan struct{})
+	stop := c.consume(func(body []byte) {
+		time.Sleep(time.Duration(o.HandlerMs) * time.Millisecond)
+		lock.Lock()
+		defer lock.Unlock()
+		numbers = append(numbers, must(strconv.Atoi(string(body[numberStart:numberEnd]))))
+		if len(numbers) == o.Count {
+			close(done)
+		}
+	})
+	<-done
+	fmt.Println("done")
+	stop()
+	return numbers
 }
 
 func main() {
-	var o order
-	check(json.Unmarshal([]byte(os.Args[1]), &o))
-	queue, err := nsquorum.NewClient(nsquorum.Config{Servers: []string{o.Address}})
-	check(err)
-	worker := queue.Worker(o.Topic, "c", handle, &nsquorum.WorkerOptions{Concurrency: o.Concurrency})
-	if o.Concurrency > 0 {
-		check(worker.Start(context.Background()))
+	newClient := map[string]func(order) client{"go-nsq": newGoNSQ, "library": newLibrary}[os.Args[1]]
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		var o order
+		check(json.Unmarshal(input.Bytes(), &o))
+		var bodies [][]byte
+		if o.Bodies != "" {
+			bodies = bytes.Split(must(os.ReadFile(o.Bodies)), []byte("\n"))
+		}
+		c := newClient(o)
+		fmt.Println("ready")
+		input.Scan()
+		numbers := []int{}
+		if bodies != nil {
+			publish(c, o, bodies)
+		} else {
+			numbers = drain(c, o)
+		}
+		c.close()
+		check(json.NewEncoder(os.Stdout).Encode(numbers))
 	}
-	var publishers sync.WaitGroup
-	for i := 0; i < o.Publishers; i++ {
-		publishers.Add(1)
-		go func() {
-			defer publishers.Done()
-			publish(queue, o)
-		}()
-	}
-
-	time.Sleep(warmUp)
-	began := time.Now()
-	publishedBefore := published.Load()
-	handledBefore := handled.Load()
-	time.Sleep(time.Duration(o.Seconds * float64(time.Second)))
-	seconds := time.Since(began).Seconds()
-	figures := map[string]float64{
-		"rate":        float64(published.Load()-publishedBefore) / seconds,
-		"handledRate": float64(handled.Load()-handledBefore) / seconds,
-	}
-
-	isOver.Store(true)
-	publishers.Wait()
-	check(worker.Close(context.Background()))
-	figures["unfinished"] = float64(published.Load() - handled.Load())
-	check(json.NewEncoder(os.Stdout).Encode(figures))
 }
