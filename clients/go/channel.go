@@ -33,25 +33,6 @@ type item struct {
 	job     *job
 }
 
-type delivery struct {
-	Message
-	Receipt string
-	// When the lease has begun, as far as the worker can tell: at the answer, or at the end of the poll's wait.
-	leasedAt time.Time
-}
-
-// A channelAnswer is the body of an answer of /receive or /settle.
-type channelAnswer struct {
-	Messages []delivery
-	Durable  bool
-	Prefetch bool
-	Results  []string
-	Cut      []struct {
-		Item    int
-		Seconds float64
-	}
-}
-
 // A channel makes the requests of one worker.
 type channel struct {
 	cluster               *cluster
@@ -177,8 +158,8 @@ func (c *channel) ask(ctx context.Context, call *call, items []item, count int) 
 		return result, err
 	}
 	err = call.ask(ctx, req, func(response *response) error {
-		var answer channelAnswer
-		if err := json.Unmarshal(response.body, &answer); err != nil {
+		answer, err := parseAnswer(response.body)
+		if err != nil {
 			return err
 		}
 		if len(answer.Results) != len(items) || len(answer.Messages) > count || (count > 0 && answer.Messages == nil) {
@@ -202,17 +183,4 @@ func (c *channel) ask(ctx context.Context, call *call, items []item, count int) 
 		result.Messages[i].leasedAt = leasedAt
 	}
 	return result, err
-}
-
-// granted returns for how long the node has extended the lease of an item. It returns 0 if the lease is lost.
-func (a channelAnswer) granted(index int, asked time.Duration) time.Duration {
-	if a.Results[index] != "done" {
-		return 0
-	}
-	for _, cut := range a.Cut {
-		if cut.Item == index {
-			return time.Duration(cut.Seconds * float64(time.Second))
-		}
-	}
-	return asked
 }

@@ -2,9 +2,9 @@ package nsquorum
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -60,8 +60,13 @@ func (c *connection) exchange(encoded []byte) (*response, error) {
 			return nil, fmt.Errorf("cannot read the answer: %w", err)
 		}
 		if head.StatusCode >= http.StatusOK {
-			body, err := io.ReadAll(head.Body)
-			return &response{head, body, c.address}, err
+			// A buffer that grows step by step would copy a large answer several times.
+			var body bytes.Buffer
+			if head.ContentLength <= responseBytesMax {
+				body.Grow(int(head.ContentLength) + bytes.MinRead)
+			}
+			_, err := body.ReadFrom(head.Body)
+			return &response{head, body.Bytes(), c.address}, err
 		}
 	}
 }
