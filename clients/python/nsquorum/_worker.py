@@ -14,6 +14,7 @@ from ._channel import Channel
 from ._daemon_threads import THREAD_NAME, DaemonThreads
 from ._dispatcher import Dispatcher
 from ._durations import Duration, seconds
+from ._ends import End, Ends
 from ._handling import NotStarted, Options
 from ._health import Health
 from ._message import Message
@@ -110,7 +111,7 @@ class Worker(BaseWorker):
     def __init__(self, channel: Channel, handler: Callable[[Message], object], options: Options) -> None:
         if inspect.iscoroutinefunction(handler):
             raise TypeError("the handler is a coroutine function: use AsyncClient")
-        self._handler = handler
+        self._ends = Ends(handler)
         self._options = options
         self._dispatcher = Dispatcher(channel, self._handle_in_thread, options, can_cancel=False)
         self._threads: DaemonThreads | ThreadPoolExecutor = DaemonThreads(options.concurrency)
@@ -162,15 +163,12 @@ class Worker(BaseWorker):
         self._log_fatal()
 
     async def _handle_in_thread(self, message: Message) -> object:
+        ended: asyncio.Future[End] = asyncio.get_running_loop().create_future()
         try:
-            running = self._threads.submit(functools.partial(contextvars.copy_context().run, self._handle, message))
+            self._threads.submit(functools.partial(contextvars.copy_context().run, self._ends.handle, message, ended))
         except RuntimeError as error:
             raise NotStarted(f"cannot start a handler: {error}") from error
-        return await asyncio.wrap_future(running)
-
-    def _handle(self, message: Message) -> object:
-        try:
-            return self._handler(message)
-        except StopIteration as error:
-            # A future cannot carry this exception, and would never end.
-            raise RuntimeError("the handler raised StopIteration") from error
+        result, failure = await ended
+        if failure is not None:
+            raise failure
+        return result
