@@ -17,6 +17,8 @@ final class Call {
     // How often a waiting call looks at the budget, and whether it is cancelled.
     private static final long TICK_MS = 100;
     private static final int FAILURES_PER_WARNING = 5;
+    // A forwarding node refuses such a request. Its OK means one disk, so a search must not store a message there.
+    private static final String SEEKS_LEADER_HEADER = "X-NSQ-Seeks-Leader";
 
     private final Cluster cluster;
     private final Budget budget;
@@ -27,6 +29,7 @@ final class Call {
     private final Map<Node, Long> notBefore = new HashMap<>();
     private Node lastTried;
     private long lastTriedAt;
+    private long roundTripNs;
     // When the first attempt began whose outcome is unknown.
     private long unknownSince = Time.NEVER;
 
@@ -55,6 +58,11 @@ final class Call {
         return lastTriedAt;
     }
 
+    /** Of the latest attempt that has got an answer. */
+    long roundTripNs() {
+        return roundTripNs;
+    }
+
     /** {@code read} gets a node's 200, and throws if that has the wrong form. */
     <T> T ask(Request request, Function<Response, T> read) throws Refused, Unavailable {
         return ask(request, read, Long.MAX_VALUE);
@@ -69,20 +77,35 @@ final class Call {
             throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored());
         }
         Node node = cluster.firstFor(request);
+        // Only the first round, so that a forwarding node remains the fallback when the cluster is down.
+        int seekingLeft = node.equals(cluster.preferred().get()) ? 0 : cluster.nodes().size();
         long pauseMs = PAUSE_FIRST_MS;
         // A node's last answer, or else the last failure.
         Failure cause = null;
         String causeDetail = null;
-        for (long attempts = 1; ; attempts++) {
+        long failures = 0;
+        while (true) {
             String token = cluster.token().value();
+            boolean isSeeking = seekingLeft > 0;
+            Request sent = prepare(request);
+            if (isSeeking) {
+                seekingLeft--;
+                sent = sent.withHeader(SEEKS_LEADER_HEADER, "true");
+            }
             try {
-                T result = attempt(node, prepare(request), token, read, attempts > 1);
-                if (attempts > 1) {
+                T result = attempt(node, sent, token, read, failures > 0);
+                if (failures > 0) {
                     cluster.preferred().set(node);
                 }
                 budget.add();
                 return result;
             } catch (Failure failure) {
+                if (isSeeking && failure.isOfForwardingNode()) {
+                    cluster.skip(node);
+                    node = cluster.after(node);
+                    continue;
+                }
+                failures++;
                 String detail = failure.detail(node, request);
                 switch (failure.kind) {
                     case REFUSED -> throw new Refused(failure.code, detail);
@@ -96,15 +119,15 @@ final class Call {
                     cause = failure;
                     causeDetail = detail;
                 }
-                if (attempts % FAILURES_PER_WARNING == 0) {
-                    Log.warning("%s has failed %d times: %s: %s", request.path(), attempts, failure.code, detail);
+                if (failures % FAILURES_PER_WARNING == 0) {
+                    Log.warning("%s has failed %d times: %s: %s", request.path(), failures, failure.code, detail);
                 }
                 long now = Time.now();
                 notBefore.put(node, now + failure.retryAfterMs);
                 long soonest = now + Math.min(failure.retryAfterMs, RETRY_AFTER_ELSEWHERE_MAX_MS);
                 node = nextNode(node, soonest);
                 long due = readyAt(node, soonest) + ThreadLocalRandom.current().nextLong(pauseMs / 2, pauseMs);
-                if (attempts == attemptsMax || !awaitRetry(due)) {
+                if (failures == attemptsMax || !awaitRetry(due)) {
                     throw new Unavailable(cause.code, causeDetail, mayBeStored());
                 }
                 pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
@@ -122,7 +145,9 @@ final class Call {
         lastTriedAt = Time.now();
         Response response = null;
         try {
+            long sentAtNs = System.nanoTime();
             response = cluster.transport().send(node, request, token, deadline);
+            roundTripNs = System.nanoTime() - sentAtNs;
             T result = interpret(request, response, read);
             cluster.noteAnswer(request, node, response, isRetry);
             caller.answered(request);

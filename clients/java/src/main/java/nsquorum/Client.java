@@ -120,7 +120,7 @@ public final class Client implements AutoCloseable {
         private Path keyFile;
         private SSLContext sslContext;
         private long timeoutMs = 30_000;
-        private boolean prefersLeader;
+        private boolean prefersLeader = true;
         private Tracing tracing = Tracing.ofClassPath();
 
         private Builder(String servers) {
@@ -190,7 +190,7 @@ public final class Client implements AutoCloseable {
             return this;
         }
 
-        /** Moves each topic's requests to the server that leads the topic, where they cost least. Off by default. */
+        /** Moves each topic's requests to the server that leads the topic, where they cost least. On by default. */
         public Builder preferLeader(boolean prefersLeader) {
             this.prefersLeader = prefersLeader;
             return this;

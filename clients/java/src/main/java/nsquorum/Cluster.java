@@ -32,6 +32,11 @@ record Cluster(
         }
     }
 
+    /** Tells the searches to avoid a forwarding node. */
+    void skip(Node node) {
+        leaders.ifPresent(known -> known.noteFailure(node));
+    }
+
     Node after(Node node) {
         return nodes.get((nodes.indexOf(node) + 1) % nodes.size());
     }

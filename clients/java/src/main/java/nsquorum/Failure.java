@@ -82,6 +82,10 @@ final class Failure extends Exception {
         return !Set.of("NO_ANSWER", "UNEXPECTED_ANSWER", "BAD_CERTIFICATE").contains(code);
     }
 
+    boolean isOfForwardingNode() {
+        return code.equals("FORWARDING_NODE");
+    }
+
     boolean blamesAddress() {
         return kind != Kind.REFUSED && !CLUSTER_WIDE_CODES.contains(code);
     }
