@@ -187,6 +187,9 @@ class Driver {
     }
 
     void handle(String worker, Message message) throws Exception {
+        if (message.text().equals("quick")) {
+            return;
+        }
         String delivery = UUID.randomUUID().toString();
         messages.put(delivery, message);
         verdicts.put(delivery, new CompletableFuture<>());

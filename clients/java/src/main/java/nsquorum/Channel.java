@@ -23,15 +23,17 @@ final class Channel {
     private final Cluster cluster;
     private final WorkerSettings settings;
     private final Contact contact;
+    private final Pace pace;
     private final String topic;
     // Not the client's budget, because failing publishes must not cost a lease.
     private final Budget budget = new Budget();
     private volatile boolean isDurable;
 
-    Channel(Cluster cluster, WorkerSettings settings, Contact contact) {
+    Channel(Cluster cluster, WorkerSettings settings, Contact contact, Pace pace) {
         this.cluster = cluster;
         this.settings = settings;
         this.contact = contact;
+        this.pace = pace;
         this.topic = settings.topic();
     }
 
@@ -64,6 +66,7 @@ final class Channel {
             return Optional.of(call.askOnce(request, response -> {
                 JsonObject answer = response.json();
                 warnOfLost(settlements, readGrants(answer, settlements.size()));
+                pace.noteRoundTrip(call.roundTripNs());
                 return readDeliveries(answer, call, 0);
             }));
         } catch (QueueException error) {
@@ -103,6 +106,9 @@ final class Channel {
             deliveries.add(Delivery.read(element.getAsJsonObject(), call.lastTried(), leasedAt, settings.leaseMs()));
         }
         isDurable = answer.has("durable") && answer.get("durable").getAsBoolean();
+        if (!deliveries.isEmpty()) {
+            pace.noteAllowed(answer.has("prefetch") && answer.get("prefetch").getAsBoolean());
+        }
         return deliveries;
     }
 
@@ -118,7 +124,7 @@ final class Channel {
             items.add(item);
         }
         try {
-            long[] grants = post(items, Lease.periodMs(settings.leaseMs()));
+            long[] grants = post(within(Lease.periodMs(settings.leaseMs())), items);
             for (int place = 0; place < grants.length; place++) {
                 leases.get(place).noteGranted(askedAt, grants[place]);
             }
@@ -129,7 +135,9 @@ final class Channel {
 
     void settle(List<Settlement> settlements) {
         try {
-            warnOfLost(settlements, post(items(settlements), SETTLE_TIMEOUT_MS));
+            Call call = within(SETTLE_TIMEOUT_MS);
+            warnOfLost(settlements, post(call, items(settlements)));
+            pace.noteRoundTrip(call.roundTripNs());
         } catch (QueueException error) {
             Settlement first = settlements.get(0);
             boolean isBuryOrLater =
@@ -190,8 +198,8 @@ final class Channel {
         return Call.within(timeoutMs, cluster, budget, contact);
     }
 
-    private long[] post(JsonArray items, long timeoutMs) throws Refused, Unavailable {
-        return within(timeoutMs).ask(settleRequest(items), response -> readGrants(response.json(), items.size()));
+    private long[] post(Call call, JsonArray items) throws Refused, Unavailable {
+        return call.ask(settleRequest(items), response -> readGrants(response.json(), items.size()));
     }
 
     /** For each item, the milliseconds that were granted if it is an extension, and 0 if it is lost. */

@@ -15,7 +15,7 @@ import java.util.zip.CRC32C;
 
 /**
  * A message from {@code /receive}. The checksum stands for the body in comparisons, because a handler can change the
- * array. The lease and {@code lastAttempt} are replaced if the message comes again while its handler runs.
+ * array. The lease and {@code lastAttempt} are replaced if the message comes again before its handler ends.
  */
 record Delivery(
         byte[] body,

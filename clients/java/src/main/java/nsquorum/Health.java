@@ -18,7 +18,7 @@ public record Health(State state, Optional<Throwable> lastError) {
         UNREACHABLE,
         /** Most nodes reject the token or the certificate. */
         DENIED,
-        /** Every place has a handler that has lost its lease, or has run for 15 minutes without a timeout. */
+        /** All handlers run, and each has lost its lease, or has run for 15 minutes without a timeout. */
         STUCK,
         /** The worker has ended, or an error is ending it. */
         STOPPED

@@ -7,6 +7,7 @@ final class Job {
     private static final long HUNG_AFTER_MS = 15 * 60_000;
 
     private final Delivery delivery;
+    private final long arrivedAt = Time.now();
     private Thread thread;
     private long beganAt;
     private long overdueSince = Time.NEVER;
@@ -26,6 +27,10 @@ final class Job {
         return delivery.lease().get();
     }
 
+    long ageMs() {
+        return Time.now() - arrivedAt;
+    }
+
     /** The handler begins in the current thread. */
     synchronized void begin() {
         thread = Thread.currentThread();
@@ -38,9 +43,9 @@ final class Job {
         hasEnded = true;
     }
 
-    /** Takes over the lease of a repeated delivery, and returns whether the running handler serves for both. */
+    /** Takes over the lease of a repeated delivery, and returns whether this job's handler serves for both. */
     synchronized boolean adopt(Delivery repeated) {
-        if (hasEnded || isOverdue() || delivery.lossSeen().get() || !delivery.isSameMessage(repeated)) {
+        if (hasEnded || isOverdue() || delivery.lossSeen().get()) {
             return false;
         }
         delivery.lease().set(repeated.lease().get());

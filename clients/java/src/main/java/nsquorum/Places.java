@@ -1,37 +1,48 @@
 package nsquorum;
 
 import java.time.Duration;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Queue;
 import java.util.Set;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 
 /**
- * A worker's places. Each is free, reserved for the answer to a poll, or has a job. A job keeps its place until it is
- * settled, which bounds the worker's threads and queues.
+ * A worker's places: its concurrency, and what its pace lets it fetch ahead. Each is free, reserved for the answer to a
+ * poll, or has a job. A job waits, runs, and keeps its place until it is settled, which bounds the worker's queues.
  */
 final class Places {
     // How often a waiting poller looks whether the worker stops.
     private static final long CHECK_MS = 100;
-
-    /** The new jobs of an answer. Those that are {@code unwanted} go back to the channel untried. */
-    record Arrivals(List<Job> wanted, List<Job> unwanted) {}
+    // After this time, a message that has not begun is better off with another worker.
+    private static final long WAIT_MAX_MS = 200;
 
     private final int concurrency;
+    private final Pace pace;
     private final BooleanSupplier isStopping;
+    private final Consumer<Settlement> returns;
     private final Set<Job> jobs = new LinkedHashSet<>();
+    private final Set<Job> running = new HashSet<>();
+    // Has jobs only while all handlers run.
+    private final Queue<Job> waiting = new ArrayDeque<>();
     private int reserved;
 
-    Places(WorkerSettings settings, BooleanSupplier isStopping) {
-        this.concurrency = settings.concurrency();
+    /** {@code returns} gets the jobs that go back untried, and must not block. */
+    Places(int concurrency, Pace pace, BooleanSupplier isStopping, Consumer<Settlement> returns) {
+        this.concurrency = concurrency;
+        this.pace = pace;
         this.isStopping = isStopping;
+        this.returns = returns;
     }
 
     /** Waits for free places, reserves them, and returns their number. Returns 0 once the worker stops. */
     synchronized int awaitAndReserve() throws InterruptedException {
         while (!isStopping.getAsBoolean()) {
-            int count = reserve(Channel.ITEMS_MAX);
+            int count = reserve(0);
             if (count > 0) {
                 return count;
             }
@@ -40,18 +51,25 @@ final class Places {
         return 0;
     }
 
-    /** Reserves free places up to a limit, and returns their number. */
-    synchronized int reserve(int countMax) {
-        int count = Math.min(countMax, concurrency - jobs.size() - reserved);
-        reserved += count;
+    /**
+     * Returns how many messages a request may ask for that settles so many jobs. They take the places of these jobs
+     * first, and the further places are reserved.
+     */
+    synchronized int reserve(int settledCount) {
+        long room = concurrency + pace.ahead() - jobs.size() - reserved + settledCount;
+        int count = (int) Math.max(0, Math.min(Channel.ITEMS_MAX, room));
+        reserved += Math.max(0, count - settledCount);
         return count;
     }
 
-    /** Frees the places of a request, which are reserved or have settled jobs, and gives them to its deliveries. */
-    synchronized Arrivals refill(int reservedCount, List<Settlement> settled, List<Delivery> deliveries) {
+    /**
+     * Frees the places of a request, which are reserved or have settled jobs, and gives them to its deliveries.
+     * Returns the jobs that begin at once.
+     */
+    synchronized List<Job> refill(int reservedCount, List<Settlement> settled, List<Delivery> deliveries) {
         reserved -= reservedCount;
         release(settled);
-        var arrivals = new Arrivals(new ArrayList<>(), new ArrayList<>());
+        List<Job> beginning = new ArrayList<>();
         for (Delivery delivery : deliveries) {
             if (isAdopted(delivery)) {
                 continue;
@@ -59,18 +77,46 @@ final class Places {
             var job = new Job(delivery);
             jobs.add(job);
             if (isStopping.getAsBoolean()) {
-                job.end();
-                arrivals.unwanted().add(job);
+                returnUnbegun(job);
+            } else if (running.size() < concurrency) {
+                running.add(job);
+                beginning.add(job);
             } else {
-                arrivals.wanted().add(job);
+                waiting.add(job);
             }
         }
-        return arrivals;
+        return beginning;
+    }
+
+    /** A job's handler has returned. Returns the job that begins instead, or null. */
+    synchronized Job next(Job handled) {
+        running.remove(handled);
+        for (Job job = waiting.poll(); job != null; job = waiting.poll()) {
+            if (!isStopping.getAsBoolean() && !job.lease().mayBeLost()) {
+                running.add(job);
+                return job;
+            }
+            returnUnbegun(job);
+        }
+        return null;
+    }
+
+    /** Gives back the jobs that have waited too long, or all waiting ones once the worker stops. */
+    synchronized void returnStale() {
+        while (!waiting.isEmpty() && (isStopping.getAsBoolean() || waiting.peek().ageMs() >= WAIT_MAX_MS)) {
+            pace.noteStall();
+            returnUnbegun(waiting.remove());
+        }
+    }
+
+    private void returnUnbegun(Job job) {
+        job.end();
+        returns.accept(new Settlement(job, Settlement.Action.RETURN, null));
     }
 
     private boolean isAdopted(Delivery delivery) {
         for (Job job : jobs) {
-            if (job.adopt(delivery)) {
+            if (job.delivery().isSameMessage(delivery) && job.adopt(delivery)) {
                 return true;
             }
         }
@@ -80,7 +126,7 @@ final class Places {
     /** Interrupts the running handlers. Their messages must wait for the delay, because the handlers may go on. */
     synchronized List<Settlement> cancelHandlers(Duration delay) {
         List<Settlement> settlements = new ArrayList<>();
-        for (Job job : jobs()) {
+        for (Job job : running) {
             if (job.giveBack()) {
                 // A job of its own, so that the worker ends only after both this settlement and the handler.
                 var givenBack = new Job(job.delivery());
@@ -108,22 +154,27 @@ final class Places {
         return List.copyOf(jobs);
     }
 
+    synchronized List<Job> running() {
+        return List.copyOf(running);
+    }
+
     synchronized boolean seemAllHung(long timeoutMs) {
-        return jobs.size() == concurrency && jobs.stream().allMatch(job -> job.seemsHung(timeoutMs));
+        return running.size() == concurrency && running.stream().allMatch(job -> job.seemsHung(timeoutMs));
     }
 
     /** Whether overdue handlers have kept the worker for so long from working, or from stopping. */
     synchronized boolean areAllOverdueFor(long durationMs) {
-        boolean isBlocked = jobs.size() == concurrency || (isStopping.getAsBoolean() && hasOnlyJobs());
-        return isBlocked && jobs.stream().allMatch(job -> job.isOverdueFor(durationMs));
+        boolean isLastOfStop = isStopping.getAsBoolean() && hasOnlyRunning();
+        return (running.size() == concurrency || isLastOfStop)
+                && running.stream().allMatch(job -> job.isOverdueFor(durationMs));
     }
 
     /** Whether only handlers are left that have called {@code System.exit}. */
     synchronized boolean areAllExiting() {
-        return hasOnlyJobs() && jobs.stream().allMatch(Job::isExiting);
+        return hasOnlyRunning() && running.stream().allMatch(Job::isExiting);
     }
 
-    private boolean hasOnlyJobs() {
-        return reserved == 0 && !jobs.isEmpty();
+    private boolean hasOnlyRunning() {
+        return reserved == 0 && !running.isEmpty() && jobs.size() == running.size();
     }
 }

@@ -33,7 +33,7 @@ public final class Worker {
         this.handler = Objects.requireNonNull(handler, "handler");
     }
 
-    /** How many messages the worker holds and handles at once. The default is 1. */
+    /** How many handlers run at once. The default is 1. With more, a worker with quick handlers fetches ahead. */
     public Worker concurrency(int concurrency) {
         if (concurrency < 1) {
             throw new IllegalArgumentException("concurrency must be at least 1, not " + concurrency);
@@ -143,6 +143,9 @@ public final class Worker {
     /** Makes {@link #run} return once the running handlers have ended. Does not wait, and is safe in any thread. */
     public void stop() {
         isStopping.set(true);
+        if (threads != null) {
+            threads.returnStale();
+        }
     }
 
     private synchronized void prepare() {

@@ -25,6 +25,7 @@ final class WorkerThreads {
 
     private final WorkerSettings settings;
     private final Contact contact;
+    private final Pace pace;
     private final Channel channel;
     private final HandlerRunner runner;
     private final Places places;
@@ -39,15 +40,17 @@ final class WorkerThreads {
     WorkerThreads(Cluster cluster, WorkerSettings settings, HandlerRunner runner, AtomicBoolean isStopping) {
         this.settings = settings;
         this.contact = new Contact(settings, cluster.nodes().size());
-        this.channel = new Channel(cluster, settings, contact);
+        this.pace = new Pace(settings.concurrency());
+        this.channel = new Channel(cluster, settings, contact, pace);
         this.runner = runner;
-        this.places = new Places(settings, isStopping::get);
+        this.places = new Places(settings.concurrency(), pace, isStopping::get, succeeded::add);
         this.isStopping = isStopping;
     }
 
     void run() throws Refused {
         start(this::extend);
         start(this::watchHandlers);
+        start(this::watchWaiting);
         start(() -> settle(succeeded));
         start(() -> settle(failed));
         start(this::receive);
@@ -98,6 +101,10 @@ final class WorkerThreads {
         while (ended.getCount() > 0 && !places.areAllExiting()) {
             Time.pause(CHECK_MS);
         }
+    }
+
+    void returnStale() {
+        places.returnStale();
     }
 
     Health health() {
@@ -151,18 +158,24 @@ final class WorkerThreads {
         ended.countDown();
     }
 
-    private void begin(Places.Arrivals arrivals) {
-        for (Job job : arrivals.wanted()) {
-            start(() -> handle(job));
-        }
-        for (Job job : arrivals.unwanted()) {
-            succeeded.add(new Settlement(job, Settlement.Action.RETURN, null));
+    private void begin(List<Job> jobs) {
+        jobs.forEach(job -> start(() -> handleFrom(job)));
+    }
+
+    private void handleFrom(Job first) {
+        Job job = first;
+        while (job != null) {
+            long beganAt = System.nanoTime();
+            Settlement settlement = runner.run(job);
+            pace.noteHandler(System.nanoTime() - beganAt);
+            // Before the result goes out, so that the message which it fetches finds the handler free.
+            job = places.next(job);
+            submit(settlement);
         }
     }
 
-    private void handle(Job job) {
-        Settlement settlement = runner.run(job);
-        if (job.isGivenBack()) {
+    private void submit(Settlement settlement) {
+        if (settlement.job().isGivenBack()) {
             places.release(List.of(settlement));
         } else if (settlement.action() == Settlement.Action.FINISH) {
             succeeded.add(settlement);
@@ -189,10 +202,13 @@ final class WorkerThreads {
         if (!areFinishes || !channel.takesResultsWithPolls() || isStopping.get()) {
             return false;
         }
-        int reserved = places.reserve(Channel.ITEMS_MAX - settlements.size());
-        Optional<List<Delivery>> deliveries = channel.settleAndReceive(settlements, settlements.size() + reserved);
+        int count = places.reserve(settlements.size());
+        if (count == 0) {
+            return false;
+        }
+        Optional<List<Delivery>> deliveries = channel.settleAndReceive(settlements, count);
         List<Settlement> settled = deliveries.isPresent() ? settlements : List.of();
-        begin(places.refill(reserved, settled, deliveries.orElse(List.of())));
+        begin(places.refill(Math.max(0, count - settlements.size()), settled, deliveries.orElse(List.of())));
         return deliveries.isPresent();
     }
 
@@ -206,11 +222,19 @@ final class WorkerThreads {
         }
     }
 
+    /** Apart from the tasks that can wait for a node or a logger. */
+    private void watchWaiting() throws InterruptedException {
+        while (true) {
+            Thread.sleep(CHECK_MS);
+            places.returnStale();
+        }
+    }
+
     /** Apart from the extensions, which can wait for a node. */
     private void watchHandlers() throws InterruptedException {
         while (!places.areAllOverdueFor(settings.leaseMs())) {
             Thread.sleep(CHECK_MS);
-            for (Job job : places.jobs()) {
+            for (Job job : places.running()) {
                 String id = job.delivery().id();
                 if (job.cancelAfter(settings.handlerTimeoutMs())) {
                     Log.warning("the handler of message %s of %s is overdue, and is interrupted", id, settings.topic());
