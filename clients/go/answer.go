@@ -31,8 +31,10 @@ type delivery struct {
 
 // parseAnswer keeps the bodies away from encoding/json, which takes several times as long for them as base64 does.
 func parseAnswer(text []byte) (answer channelAnswer, err error) {
-	rest, bodies := cutBodies(text)
-	if json.Unmarshal(rest, &answer) != nil {
+	rest := buffers.Get().(*bytes.Buffer)
+	defer recycle(rest)
+	bodies := cutBodies(text, rest)
+	if json.Unmarshal(rest.Bytes(), &answer) != nil {
 		// A header with the name body may have been cut too, and its number is no text.
 		answer = channelAnswer{}
 		err = json.Unmarshal(text, &answer)
@@ -46,18 +48,21 @@ func parseAnswer(text []byte) (answer channelAnswer, err error) {
 	return answer, nil
 }
 
-// cutBodies replaces each "body":"BASE64" by "#":NUMBER. Within a JSON string, the quotes would be escaped.
-func cutBodies(text []byte) (rest []byte, bodies [][]byte) {
+// cutBodies copies text to rest, and replaces each "body":"BASE64" by "#":NUMBER. Within a JSON string, the
+// quotes would be escaped.
+func cutBodies(text []byte, rest *bytes.Buffer) (bodies [][]byte) {
 	for {
 		before, value, _ := bytes.Cut(text, []byte(`"body":"`))
 		encoded, after, isFound := bytes.Cut(value, []byte(`"`))
 		body := make([]byte, base64.StdEncoding.DecodedLen(len(encoded)))
 		length, err := base64.StdEncoding.Decode(body, encoded)
 		if !isFound || err != nil {
-			return append(rest, text...), bodies
+			rest.Write(text)
+			return bodies
 		}
 		bodies = append(bodies, body[:length])
-		rest = strconv.AppendInt(append(append(rest, before...), `"#":`...), int64(len(bodies)), 10)
+		rest.Write(before)
+		rest.WriteString(`"#":` + strconv.Itoa(len(bodies)))
 		text = after
 	}
 }

@@ -119,6 +119,7 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	silence := req.wait + silenceMax + time.Duration(len(req.body))*silencePerByte
 	answer, failed := target.send(ctx, req.encode(target.authority, token, headers), silence)
 	if failed == nil {
+		defer recycle(answer.body)
 		if answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer) == nil {
 			c.cluster.noteAnswer(req.query.Get("topic"), target, answer, isRetry)
 			if c.contact != nil {

@@ -158,7 +158,7 @@ func (c *channel) ask(ctx context.Context, call *call, items []item, count int) 
 		return result, err
 	}
 	err = call.ask(ctx, req, func(response *response) error {
-		answer, err := parseAnswer(response.body)
+		answer, err := parseAnswer(response.body.Bytes())
 		if err != nil {
 			return err
 		}

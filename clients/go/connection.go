@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"sync"
 	"time"
 )
 
@@ -24,13 +25,22 @@ func (r request) encode(authority, token, headers string) []byte {
 	if token != "" {
 		headers += "Authorization: Bearer " + token + "\r\n"
 	}
-	const form = "POST %s?%s HTTP/1.1\r\nHost: %s\r\n%sUser-Agent: nsquorum-go\r\nContent-Length: %d\r\n\r\n%s"
-	return fmt.Appendf(nil, form, r.path, r.query.Encode(), authority, headers, len(r.body), r.body)
+	const form = "POST %s?%s HTTP/1.1\r\nHost: %s\r\n%sUser-Agent: nsquorum-go\r\nContent-Length: %d\r\n\r\n"
+	return append(fmt.Appendf(nil, form, r.path, r.query.Encode(), authority, headers, len(r.body)), r.body...)
+}
+
+// A busy worker would otherwise spend half of its time collecting garbage.
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+func recycle(buffer *bytes.Buffer) {
+	buffer.Reset()
+	buffers.Put(buffer)
 }
 
 type response struct {
 	*http.Response
-	body []byte
+	// It is recycled when the attempt ends.
+	body *bytes.Buffer
 	// The one of the node's addresses that has answered.
 	address string
 }
@@ -60,13 +70,9 @@ func (c *connection) exchange(encoded []byte) (*response, error) {
 			return nil, fmt.Errorf("cannot read the answer: %w", err)
 		}
 		if head.StatusCode >= http.StatusOK {
-			// A buffer that grows step by step would copy a large answer several times.
-			var body bytes.Buffer
-			if head.ContentLength <= responseBytesMax {
-				body.Grow(int(head.ContentLength) + bytes.MinRead)
-			}
+			body := buffers.Get().(*bytes.Buffer)
 			_, err := body.ReadFrom(head.Body)
-			return &response{head, body.Bytes(), c.address}, err
+			return &response{head, body, c.address}, err
 		}
 	}
 }

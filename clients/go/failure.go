@@ -81,8 +81,8 @@ func failureOfResponse(path string, answer *response) *failure {
 	seconds, _ := strconv.ParseUint(answer.Header.Get("Retry-After"), 10, 31)
 	retryAfter := time.Duration(seconds) * time.Second
 	var body struct{ Message, Detail string }
-	if !answer.isFromNode() || json.Unmarshal(answer.body, &body) != nil || body.Message == "" {
-		detail := fmt.Sprintf("status %d is not a node's answer: %.200q", status, answer.body)
+	if !answer.isFromNode() || json.Unmarshal(answer.body.Bytes(), &body) != nil || body.Message == "" {
+		detail := fmt.Sprintf("status %d is not a node's answer: %.200q", status, answer.body.Bytes())
 		return &failure{kind: unknown, code: "UNEXPECTED_ANSWER", detail: detail, retryAfter: retryAfter}
 	}
 	kind := unknown

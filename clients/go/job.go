@@ -2,9 +2,9 @@ package nsquorum
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"math"
 	"net"
 	"runtime/debug"
@@ -30,8 +30,14 @@ var (
 type identity struct {
 	id        string
 	timestamp int64
-	// A digest, because the handler may change the body.
-	body [sha256.Size]byte
+	// A hash, because the handler may change the body.
+	body uint64
+}
+
+var bodySeed = maphash.MakeSeed()
+
+func identityOf(message *Message) identity {
+	return identity{message.ID, message.Timestamp.UnixNano(), maphash.Bytes(bodySeed, message.Body)}
 }
 
 // A job takes one of the worker's places, from the delivery until the result is settled.

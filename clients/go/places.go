@@ -2,7 +2,6 @@ package nsquorum
 
 import (
 	"context"
-	"crypto/sha256"
 	"time"
 )
 
@@ -82,7 +81,7 @@ func (w *Worker) exchange(reserved int, settled []item, deliveries []delivery) {
 
 // take needs the lock.
 func (w *Worker) take(delivered delivery) {
-	key := identity{delivered.ID, delivered.Timestamp.UnixNano(), sha256.Sum256(delivered.Body)}
+	key := identityOf(&delivered.Message)
 	lease := w.newLease(delivered.Receipt, delivered.leasedAt, w.channel.lease)
 	switch known := w.newest[key]; {
 	case known != nil && known.isWaiting:

@@ -63,7 +63,7 @@ type confirmation struct {
 
 func (c *confirmation) read(answer *response) error {
 	*c = confirmation{Duplicates: -1}
-	if err := json.Unmarshal(answer.body, c); err != nil || c.Once == nil {
+	if err := json.Unmarshal(answer.body.Bytes(), c); err != nil || c.Once == nil {
 		return errors.New("the body is no confirmation")
 	}
 	return nil
