@@ -1,6 +1,11 @@
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import nsquorum.PublishOptions;
 import nsquorum.Stuck;
 import nsquorum.Unavailable;
 import nsquorum.Worker;
@@ -48,6 +53,25 @@ class ApplicationTest {
         Assertions.assertThrows(Stuck.class, worker::run);
         Assertions.assertTrue(handlerThread.get().isDaemon());
         released.complete(null);
+    }
+
+    @Test
+    void longBodiesOfOneAnswerStayWithTheirMessages() throws Exception {
+        Map<String, String> sent = Map.of("a".repeat(2000), "a".repeat(9000), "b", "b", "c", "c".repeat(5000));
+        for (var message : sent.entrySet()) {
+            var options = new PublishOptions().headers(Map.of("body", message.getKey()));
+            server.client().publish("invoices", message.getValue(), options);
+        }
+        Map<String, String> received = new ConcurrentHashMap<>();
+        var left = new CountDownLatch(sent.size());
+        Worker worker = server.client().worker("invoices", "billing", message -> {
+            received.put(message.headers().get("body"), message.text());
+            left.countDown();
+        });
+        worker.concurrency(sent.size()).start();
+        left.await(1, TimeUnit.MINUTES);
+        worker.close(Duration.ofMinutes(1));
+        Assertions.assertEquals(sent, received);
     }
 
     @Nested

@@ -42,7 +42,7 @@ final class Channel {
         var request = new Request("/receive", receiveQuery(count), Map.of(), new byte[0], POLL_MS);
         var call = new Call(cluster, budget, contact, Time.NEVER, isStopping);
         try {
-            return call.ask(request, response -> readDeliveries(response.json(), call, POLL_MS));
+            return call.ask(request, response -> readDeliveries(LongBodies.parse(response.body()), call, POLL_MS));
         } catch (Unavailable stopped) {
             return List.of();
         } catch (Refused refusal) {
@@ -64,7 +64,7 @@ final class Channel {
         Call call = within(SETTLE_TIMEOUT_MS);
         try {
             return Optional.of(call.askOnce(request, response -> {
-                JsonObject answer = response.json();
+                JsonObject answer = LongBodies.parse(response.body());
                 warnOfLost(settlements, readGrants(answer, settlements.size()));
                 pace.noteRoundTrip(call.roundTripNs());
                 return readDeliveries(answer, call, 0);
