@@ -2,7 +2,7 @@ package nsquorum
 
 import "context"
 
-// A resultQueue has results that wait for a request. The worker's places bound it, and the worker's lock guards it.
+// A resultQueue has results that wait for the request before them. The worker's lock guards it.
 type resultQueue struct {
 	items []item
 	added wakeUp
@@ -15,25 +15,28 @@ func (w *Worker) submit(result item) {
 		queue = &w.succeeded
 	}
 	queue.items = append(queue.items, result)
-	queue.added.signal()
+	if len(queue.items) < itemsMax {
+		queue.added.signal()
+		return
+	}
+	// A full request gains nothing by waiting. The worker's places bound how many are under way.
+	items := queue.take()
+	w.spawn(func() { w.settle(w.ended, items) })
 }
 
-func (w *Worker) takeResults(queue *resultQueue) []item {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	count := smaller(len(queue.items), itemsMax)
-	items := queue.items[:count]
-	// A copy, so that the array keeps no settled message alive.
-	queue.items = append([]item(nil), queue.items[count:]...)
+func (q *resultQueue) take() (items []item) {
+	items, q.items = q.items, nil
 	return items
 }
 
 func (w *Worker) settleResults(ctx context.Context, queue *resultQueue) {
 	for ctx.Err() == nil {
-		if items := w.takeResults(queue); len(items) > 0 {
+		queue.added.wait(ctx)
+		w.mu.Lock()
+		items := queue.take()
+		w.mu.Unlock()
+		if len(items) > 0 {
 			w.settle(ctx, items)
-		} else {
-			queue.added.wait(ctx)
 		}
 	}
 }
