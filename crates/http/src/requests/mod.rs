@@ -21,6 +21,7 @@ use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use hyper::header::HeaderName;
+use nsquorum_api::SEEKS_LEADER_HEADER;
 use nsquorum_api::forward::WITNESS_HEADER;
 use nsquorum_api::receiving::{POLL_HEADER, UNANSWERED_HEADER};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -33,7 +34,7 @@ use arrival::{Arrival, Departure};
 /// Further requests that are read while a long poll waits.
 const PIPELINED_BYTES_MAX: usize = 8 << 10;
 /// The headers that hyper or an endpoint looks at.
-const KEPT: [&str; 18] = [
+const KEPT: [&str; 19] = [
     "authorization",
     "connection",
     "content-encoding",
@@ -45,6 +46,7 @@ const KEPT: [&str; 18] = [
     "origin",
     POLL_HEADER,
     "sec-fetch-site",
+    SEEKS_LEADER_HEADER,
     "transfer-encoding",
     UNANSWERED_HEADER,
     "x-forwarded-host",
