@@ -66,7 +66,8 @@ class FetchingAhead(unittest.TestCase):
     def test_quick_handlers_wait_for_no_result_and_the_worker_holds_a_bounded_number(self, driver, cluster):
         def count_held(request):
             delivered = len(proxy.deliveries())
-            held.append(asked(request) + delivered - sum(len(sent.actions()) for sent in proxy.requests))
+            settled = sum(len(sent.actions()) for sent in proxy.requests if sent.answer or sent is request)
+            held.append(asked(request) + delivered - settled)
             return from_afar(request)
 
         held = []
