@@ -34,6 +34,11 @@ impl ReadCache {
         self.0.lock().bytes_max
     }
 
+    pub(crate) fn free_bytes(&self) -> usize {
+        let parts = self.0.lock();
+        parts.bytes_max.saturating_sub(parts.bytes)
+    }
+
     /// Evicts the oldest parts to make room. Keeps the new part at any size, so that its channel makes progress.
     pub(crate) fn insert<T: Debug + Send + 'static>(&self, part: T, bytes: usize) -> Cached<T> {
         let (owned, mut parts) = (Arc::new(Mutex::new(part)), self.0.lock());

@@ -12,13 +12,18 @@ use bytes::Bytes;
 use nsquorum_consensus::TopicLog;
 use nsquorum_ids::LogIndex;
 use nsquorum_storage::{Entry, EntryKind, StorageError};
-use nsquorum_topic::{Acceptance, BatchView, BatchWalk, INDEX_POINT_BYTES, MessageView, Seq, TopicState};
+use nsquorum_topic::{Acceptance, BatchView, BatchWalk, INDEX_POINT_BYTES, Key, MessageView, Seq, TopicState};
 
 /// Bytes that one read takes from the log.
 pub(super) const READ_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of bodies after which a fetch ends within a part.
 const PART_BYTES_MAX: usize = 2 * READ_BYTES_MAX;
+
+/// Bytes of bodies after which a fetch takes nothing more along.
+const ALONG_BYTES_MAX: usize = READ_BYTES_MAX;
+/// The same where each key has a share: about the largest entry, so that all its keys get theirs.
+const SHARED_BYTES_MAX: usize = 5 << 20;
 
 /// A fetch has read its bytes after so many parts.
 pub(crate) const PARTS_PER_FETCH: usize = READ_BYTES_MAX / INDEX_POINT_BYTES as usize;
@@ -84,6 +89,26 @@ pub(crate) enum ReadError {
     Damaged { index: u64, what: String },
 }
 
+/// Where keys take turns: what a part takes along for each order key. The cache would drop more before its turn.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::topic_leader) struct KeyShare {
+    pub(in crate::topic_leader) messages: usize,
+    pub(in crate::topic_leader) bytes: usize,
+}
+
+impl KeyShare {
+    /// Returns whether the message still fits.
+    fn spend(&mut self, message: &MessageView) -> bool {
+        if self.messages == 0 || self.bytes < message.content_bytes() {
+            self.messages = 0;
+            return false;
+        }
+        self.messages -= 1;
+        self.bytes -= message.content_bytes();
+        true
+    }
+}
+
 /// The log between two index points, or an entry with messages that were written again; and what is wanted from there.
 #[derive(Clone, Debug)]
 pub(crate) struct LogPart {
@@ -96,6 +121,7 @@ pub(crate) struct LogPart {
     wanted: Vec<Seq>,
     /// Those of them for which nobody waits yet, ascending.
     taken_along: Vec<Seq>,
+    share: Option<KeyShare>,
 }
 
 impl LogPart {
@@ -118,6 +144,7 @@ impl LogPart {
                     first: *seq,
                     wanted,
                     taken_along: Vec::new(),
+                    share: None,
                 });
             }
             parts[place].wanted.push(*seq);
@@ -143,7 +170,8 @@ impl LogPart {
     }
 
     /// Also reads these unfinished messages, which ascend.
-    pub(in crate::topic_leader) fn take_along(&mut self, mut seqs: Vec<Seq>) {
+    pub(in crate::topic_leader) fn take_along(&mut self, mut seqs: Vec<Seq>, share: Option<KeyShare>) {
+        self.share = share;
         seqs.retain(|seq| self.wanted.binary_search(seq).is_err());
         self.wanted.extend(&seqs);
         self.wanted.sort_unstable();
@@ -152,6 +180,16 @@ impl LogPart {
 
     fn is_taken_along(&self, seq: Seq) -> bool {
         self.taken_along.binary_search(&seq).is_ok()
+    }
+
+    /// Whether there is room for a message that nobody waits for yet. `shares` has what is left for each key.
+    fn may_take_along(&self, message: &MessageView, found: &Fetched<'_>, shares: &mut BTreeMap<Key, KeyShare>) -> bool {
+        match self.share.zip(message.keys.order.clone()) {
+            Some((share, key)) => {
+                found.along_bytes < SHARED_BYTES_MAX && shares.entry(key).or_insert(share).spend(message)
+            }
+            None => found.along_bytes < ALONG_BYTES_MAX,
+        }
     }
 
     /// The first message that somebody waits for, and that a failure at `failed` keeps from being read.
@@ -173,7 +211,10 @@ pub(in crate::topic_leader) enum Source {
 pub(in crate::topic_leader) struct Fetched<'a> {
     pub(in crate::topic_leader) messages: Vec<MessageView>,
     pub(super) read_bytes: usize,
+    /// Of the messages that somebody waits for.
     body_bytes: usize,
+    /// Of those that are taken along.
+    along_bytes: usize,
     /// Gets the messages instead.
     visitor: Option<&'a mut dyn FnMut(MessageView)>,
 }
@@ -219,6 +260,7 @@ impl LogPart {
             LogPosition::Again { index, .. } => return self.read_again(log, source, index, found),
         };
         let mut wanted = self.wanted.iter().copied().peekable();
+        let mut shares = BTreeMap::new();
         while let Some(next) = wanted.peek().copied() {
             if walk.index >= end {
                 return Err((next, missing(next, end)));
@@ -234,7 +276,11 @@ impl LogPart {
                 };
                 while let Some(message) = wanted.peek().and_then(|seq| message_of(&batch, *seq)) {
                     wanted.next();
-                    if found.body_bytes >= PART_BYTES_MAX / 2 && self.is_taken_along(message.seq) {
+                    if self.is_taken_along(message.seq) {
+                        if self.may_take_along(&message, found, &mut shares) {
+                            found.along_bytes += message.content_bytes();
+                            found.messages.push(detached(message));
+                        }
                         continue;
                     }
                     // Between thinned index points a part may have gigabytes.

@@ -24,7 +24,7 @@ pub(super) use self::key_lookup::{
     IndexAnswer, KeyLookup, KeysOfMessage, PublishKeys, PublishToLookUp, Unkeyed, is_same,
 };
 pub(super) use self::last_batch::LastBatch;
-pub(super) use self::log_part::{LogPart, LogPosition, PARTS_PER_FETCH, ReadError, ReadPosition};
+pub(super) use self::log_part::{KeyShare, LogPart, LogPosition, PARTS_PER_FETCH, ReadError, ReadPosition};
 pub(super) use self::read_ahead::{ReadAhead, bytes_of};
 pub(super) use self::text_search::TextSearch;
 pub(super) use self::window::Window;

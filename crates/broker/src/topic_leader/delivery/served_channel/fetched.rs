@@ -4,11 +4,15 @@ use std::collections::BTreeMap;
 
 use nsquorum_topic::{Channel, LogTime, MessageView, Seq, TopicState};
 
-use crate::topic_leader::reads::bytes_of;
+use crate::limits::read_cache::ReadCache;
+use crate::topic_leader::reads::{KeyShare, bytes_of};
 
-const BYTES_MAX: usize = 16 << 20;
+/// What a channel may keep however full the cache is, unless that is more than a quarter of the cache.
+const ASSURED_BYTES: usize = 16 << 20;
 /// Making room sorts the messages on the topic's task, which this keeps to milliseconds.
 const COUNT_MAX: usize = 16_384;
+/// So many are left when room is made.
+const COUNT_KEPT: usize = COUNT_MAX / 4 * 3;
 
 /// Sorts messages by how soon they are delivered.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +23,40 @@ struct Distance {
     seq: Seq,
 }
 
+/// How many bytes of fetched messages a channel may keep.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FetchRoom(usize);
+
+impl Default for FetchRoom {
+    fn default() -> Self {
+        Self(ASSURED_BYTES)
+    }
+}
+
+impl FetchRoom {
+    /// Keys that take turns have their entries unpacked once for each fill of the room. So such a channel gets half of
+    /// what the others leave free.
+    pub(super) fn of(channel: &Channel, cache: &ReadCache) -> Self {
+        let assured = (cache.bytes_max() / 4).min(ASSURED_BYTES);
+        match channel.rules().takes_turns() {
+            true => Self(assured.max(cache.free_bytes() / 2)),
+            false => Self(assured),
+        }
+    }
+
+    const fn kept_bytes(self) -> usize {
+        self.0 / 4 * 3
+    }
+
+    /// What each of so many keys can keep until its turns.
+    pub(super) fn share(self, keys: usize) -> KeyShare {
+        KeyShare {
+            messages: COUNT_KEPT / keys.max(1),
+            bytes: self.kept_bytes() / keys.max(1),
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct FetchedMessages {
     by_seq: BTreeMap<Seq, MessageView>,
@@ -26,9 +64,6 @@ pub(super) struct FetchedMessages {
 }
 
 impl FetchedMessages {
-    /// So many are left when room is made.
-    pub(super) const COUNT_KEPT: usize = COUNT_MAX / 4 * 3;
-
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }
@@ -49,16 +84,15 @@ impl FetchedMessages {
     }
 
     /// If they exceed a bound, frees a quarter of it: first the finished messages, then those whose turn comes last.
-    pub(super) fn make_room(&mut self, cache_bytes: usize, channel: &Channel, state: &TopicState) {
-        let bytes_max = (cache_bytes / 4).min(BYTES_MAX);
-        if self.bytes <= bytes_max && self.by_seq.len() <= COUNT_MAX {
+    pub(super) fn make_room(&mut self, room: FetchRoom, channel: &Channel, state: &TopicState) {
+        if self.bytes <= room.0 && self.by_seq.len() <= COUNT_MAX {
             return;
         }
         self.by_seq.retain(|seq, _| !channel.is_finished(*seq));
         self.bytes = bytes_of(self.by_seq.values());
         let mut distances = self.distances(channel, state);
         distances.sort_unstable();
-        while (self.bytes > bytes_max / 4 * 3 || self.by_seq.len() > Self::COUNT_KEPT)
+        while (self.bytes > room.kept_bytes() || self.by_seq.len() > COUNT_KEPT)
             && let Some(last) = distances.pop()
         {
             self.take(last.seq);

@@ -11,11 +11,9 @@
 //!
 //! The view of dead letters reads nothing, and has all its messages set aside.
 
-use std::ops::Range;
-
 use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, LogTime, MessageView, Seq, SeqRange, SeqSet, TopicState};
 
-use super::fetched::{FetchedMessages, due_of};
+use super::fetched::due_of;
 use super::key_order::{KeyOrder, Turn};
 use super::set_aside::SetAside;
 use super::unread::{Read, Unread};
@@ -516,39 +514,23 @@ impl ChannelQueue {
         // A reader unpacks whole entries, so it also brings their other messages that are needed soon.
         let mut parts = LogPart::with(&missing, state);
         let mut left = NEIGHBOURS_MAX;
+        let turns = self.order.as_ref().filter(|order| order.takes_turns());
+        let share = turns.map(|order| self.set_aside.fetch_room.share(order.key_count()));
         for part in parts.iter_mut().take(PARTS_PER_FETCH) {
             let numbers = part.numbers(state);
             let end = numbers.end.min(self.unread.next());
             let mut seq = channel.next_unfinished(numbers.start);
             let mut neighbours = Vec::new();
-            let far = self.far_turns(&missing, seq..end);
             while seq < end && left > 0 {
-                if !far.contains(seq) && self.comes_soon(seq, channel, state) && self.set_aside.lacks(seq, window) {
+                if self.comes_soon(seq, channel, state) && self.set_aside.lacks(seq, window) {
                     neighbours.push(seq);
                 }
                 seq = channel.next_unfinished(seq.next());
                 left -= 1;
             }
-            part.take_along(neighbours);
+            part.take_along(neighbours, share);
         }
         Next::Fetch(parts)
-    }
-
-    /// Where keys take turns: the messages among these numbers that are so far behind the `firsts` of their keys that
-    /// the cache would drop them before their turns.
-    fn far_turns(&self, firsts: &[Seq], numbers: Range<Seq>) -> SeqSet {
-        let mut far = SeqSet::default();
-        let Some(order) = self.order.as_ref().filter(|order| order.takes_turns()) else {
-            return far;
-        };
-        let share = FetchedMessages::COUNT_KEPT / order.key_count().max(1);
-        for first in firsts.iter().filter(|first| numbers.contains(first)) {
-            let within = order.numbers_behind(*first).take_while(|seq| *seq < numbers.end);
-            for seq in within.take(NEIGHBOURS_MAX).skip(share) {
-                far.add(seq);
-            }
-        }
-        far
     }
 
     fn comes_soon(&self, seq: Seq, channel: &Channel, state: &TopicState) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use nsquorum_topic::{Attempts, Channel, LogTime, MessageView, Seq, SeqSet, TopicState};
 
 use super::deferred::Deferred;
-use super::fetched::FetchedMessages;
+use super::fetched::{FetchRoom, FetchedMessages};
 use super::waiting_sets::WaitingSets;
 use crate::limits::read_cache::{Cached, ReadCache};
 use crate::topic_leader::reads::Window;
@@ -38,6 +38,8 @@ pub(super) struct SetAside {
     pub(super) overtaken: BTreeMap<Seq, Attempts>,
     /// Bodies of some of these messages that are not in the window.
     fetched: Cached<FetchedMessages>,
+    /// As it was after the latest fetch.
+    pub(super) fetch_room: FetchRoom,
     is_fetching: bool,
 }
 
@@ -176,7 +178,8 @@ impl SetAside {
         let mut fetched = std::mem::take(&mut self.fetched)
             .with(std::mem::take)
             .unwrap_or_default();
-        fetched.make_room(cache.bytes_max(), channel, state);
+        self.fetch_room = FetchRoom::of(channel, cache);
+        fetched.make_room(self.fetch_room, channel, state);
         for message in messages {
             if !channel.is_finished(message.seq) {
                 fetched.insert(message);

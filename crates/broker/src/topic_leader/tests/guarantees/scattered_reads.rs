@@ -31,6 +31,24 @@ fn a_backlog_with_runs_of_one_key_is_read_a_few_times_also_if_it_does_not_fit() 
 }
 
 #[test]
+fn keys_that_take_turns_share_each_unpacking_of_a_large_entry() {
+    const KEYS: usize = 8;
+    const RUN: usize = 40;
+    // The entry has 3.2 MB. A channel may keep all of it, or half.
+    for (cache_bytes, fetches_max) in [(usize::MAX, 1), (3_200_000, 4)] {
+        let mut rig = Rig::with(&format!("{ORDER}&fair=on"), LeaderLimits::default(), 0);
+        rig.roles
+            .set_delivery_bounds(ReadCache::new(cache_bytes), SharedBudget::new(1 << 20, 1));
+        let runs = (0..KEYS).map(|key| numbered(RUN, &format!("/{key}/{}", "x".repeat(10_000))));
+        rig.publish(&Vec::from_iter(runs).join(" "));
+        rig.lead_again();
+        let worker = rig.subscribe("billing", 1);
+        assert_eq!(rig.drain(worker).len(), KEYS * RUN);
+        assert!(rig.fetches <= fetches_max, "{} fetches", rig.fetches);
+    }
+}
+
+#[test]
 fn reminders_that_come_due_in_any_order_are_read_together() {
     let mut rig = Rig::with("", LeaderLimits::default(), 0);
     let worker = rig.subscribe("billing", 100);
