@@ -65,7 +65,7 @@ pub use metadata::{
 pub use node::cluster::{Cluster, NodeChange, PlacementChange};
 pub use node::{ClusterNode, ClusterPeers, ConsensusOptions, PeerPlace};
 pub use peers::reports::StopTurn;
-pub use raft::activity::{BUSY_FROM_TOPICS, BUSY_LINGER};
+pub use raft::activity::{BUSY_FROM_TOPICS, BUSY_LINGER, NodeLoad};
 pub use raft::{CopyRate, Impossible, Machine, OpenError, checkpoint_before, replay};
 pub use replicas::faults::ReplicaFault;
 pub use replicas::locations::LeaderLocation;

@@ -4,6 +4,7 @@ use std::ops::{Add, Sub};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use procfs::{CurrentSI as _, KernelStats};
 use rustix::time::{ClockId, clock_gettime};
 
 /// Nanoseconds since the process (or the test) began. Never goes back; comparable only within one clock.
@@ -80,18 +81,37 @@ pub trait Clock: Send + Sync {
     fn thread_time(&self) -> Duration {
         Duration::ZERO
     }
+
+    /// `None` where time is virtual, or the system does not say.
+    fn processor_times(&self) -> Option<ProcessorTimes> {
+        None
+    }
+}
+
+/// How much of the processors' time this process has used, and how much nobody has. Both only grow.
+#[derive(Clone, Copy, Debug)]
+pub struct ProcessorTimes {
+    /// By all threads of the process.
+    pub used: Duration,
+    /// Summed over the machine's cores. Waiting for a disk counts as idle.
+    pub idle: Duration,
+    /// How many the process may use, by its affinity and its quota.
+    pub cores: u32,
 }
 
 /// The operating system's clocks.
 #[derive(Debug)]
 pub struct SystemClock {
     start: Instant,
+    cores: u32,
 }
 
 impl SystemClock {
     /// A clock that begins now.
     pub fn new() -> Self {
-        Self { start: Instant::now() }
+        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32);
+        let start = Instant::now();
+        Self { start, cores }
     }
 }
 
@@ -114,6 +134,15 @@ impl Clock for SystemClock {
 
     fn thread_time(&self) -> Duration {
         Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+    }
+
+    fn processor_times(&self) -> Option<ProcessorTimes> {
+        let machine = KernelStats::current().ok()?.total;
+        Some(ProcessorTimes {
+            used: Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).ok()?,
+            idle: machine.idle_duration() + machine.iowait_duration().unwrap_or_default(),
+            cores: self.cores,
+        })
     }
 }
 

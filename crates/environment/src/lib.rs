@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-pub use clock::{Clock, ManualClock, Monotonic, SystemClock, TokioClock, WallTime};
+pub use clock::{Clock, ManualClock, Monotonic, ProcessorTimes, SystemClock, TokioClock, WallTime};
 pub use long_work::run_long;
 pub use random::{Random, SeededRandom, SystemRandom};
 pub use spawn::{Spawn, Task, TokioSpawn};

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nsquorum_consensus::{FirstSetUp, Hold, LeaderLocation, TopicEvent};
+use nsquorum_consensus::{FirstSetUp, Hold, LeaderLocation, NodeLoad, TopicEvent};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, Gap, GroupId, NodeId, Term};
 use nsquorum_links::Received;
@@ -261,9 +261,9 @@ impl TopicRoles {
     }
 
     /// See [`TopicLeader::set_load`].
-    pub(crate) fn set_load(&mut self, is_busy: bool, round_trip: Option<std::time::Duration>) {
+    pub(crate) fn set_load(&mut self, load: NodeLoad, round_trip: Option<std::time::Duration>) {
         if let Role::Leader(leader) = &mut self.role {
-            leader.set_load(is_busy, round_trip);
+            leader.set_load(load, round_trip);
         }
     }
 

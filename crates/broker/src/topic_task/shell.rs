@@ -289,7 +289,7 @@ impl TopicTask {
         if let Some(term) = roles.leads() {
             roles.set_confirmed(log.leads(term));
             roles.set_only_replica(log.is_only_replica());
-            roles.set_load(log.is_node_busy(), log.round_trip());
+            roles.set_load(log.node_load(), log.round_trip());
         }
     }
 

@@ -14,6 +14,7 @@ use nsquorum_topic::{Applied, BatchView, TopicState};
 use tokio::sync::mpsc;
 
 use crate::error::Refusal;
+use crate::raft::activity::NodeLoad;
 
 /// What happened in a topic's group, in log order.
 #[derive(Debug)]
@@ -64,9 +65,9 @@ pub trait TopicLog: Send + Sync {
         true
     }
 
-    /// Whether this node proposes to many topics at this moment. Cheap.
-    fn is_node_busy(&self) -> bool {
-        false
+    /// What this node has to do at this moment. Cheap.
+    fn node_load(&self) -> NodeLoad {
+        NodeLoad::default()
     }
 
     /// The round trip to the nearest majority, if that is distant. Cheap.

@@ -16,7 +16,7 @@ use super::events::{TopicEvent, TopicLog};
 use super::kept_leases::KeptLeases;
 use super::proposing::{prepare, propose};
 use crate::liveness::QuorumClock;
-use crate::raft::activity::Activity;
+use crate::raft::activity::{Activity, NodeLoad};
 use crate::raft::{GroupStateMachine, Proposal, RaftTypes};
 use crate::registry::GroupHandle;
 use crate::replicas::faults::{Condition, ReplicaFault};
@@ -64,8 +64,8 @@ impl TopicLog for ReplicatedTopicLog {
         self.handle.liveness.serving() == Some(term) && self.confirmation.holds(term)
     }
 
-    fn is_node_busy(&self) -> bool {
-        self.activity.is_busy()
+    fn node_load(&self) -> NodeLoad {
+        self.activity.load()
     }
 
     fn round_trip(&self) -> Option<Duration> {

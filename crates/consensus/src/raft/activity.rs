@@ -11,6 +11,8 @@ use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_ids::GroupId;
 use parking_lot::Mutex;
 
+use super::beat::Beat;
+
 /// The server's value of [`ConsensusOptions::busy_from_topics`](crate::ConsensusOptions::busy_from_topics).
 pub const BUSY_FROM_TOPICS: usize = 4;
 /// How long FINs and news of commits wait for a publish while the node is busy.
@@ -33,6 +35,16 @@ struct Recent {
     /// At most `busy_from_topics`.
     topics: BTreeSet<GroupId>,
     busy_until: Monotonic,
+    beat: Beat,
+}
+
+/// What a topic's leader knows of its node's work.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NodeLoad {
+    /// Whether the node proposes to many topics.
+    pub is_busy: bool,
+    /// While a busy node is short of processor time, its topics propose only at the multiples of this period.
+    pub beat: Option<Duration>,
 }
 
 impl Activity {
@@ -50,6 +62,11 @@ impl Activity {
         if recent.window_ends <= now {
             recent.window_ends = now + WINDOW;
             recent.topics.clear();
+            if now >= recent.busy_until {
+                recent.beat = Beat::default();
+            } else if let Some(times) = self.clock.processor_times() {
+                recent.beat.adapt(now, times);
+            }
         }
         if recent.topics.len() < self.busy_from_topics {
             recent.topics.insert(topic);
@@ -59,8 +76,11 @@ impl Activity {
         }
     }
 
-    pub(crate) fn is_busy(&self) -> bool {
-        self.clock.now() < self.recent.lock().busy_until
+    pub(crate) fn load(&self) -> NodeLoad {
+        let (now, recent) = (self.clock.now(), self.recent.lock());
+        let is_busy = now < recent.busy_until;
+        let beat = recent.beat.period().filter(|_| is_busy);
+        NodeLoad { is_busy, beat }
     }
 }
 
@@ -76,7 +96,7 @@ mod tests {
         let activity = Activity::new(&(Arc::clone(&clock) as Arc<dyn Clock>), 3);
         let propose = |topics: &[u64]| {
             topics.iter().for_each(|topic| activity.proposed(GroupId::new(*topic)));
-            activity.is_busy()
+            activity.load().is_busy
         };
         assert!(!propose(&[1, 2, 1, 2]));
         clock.advance(WINDOW);

@@ -5,6 +5,7 @@
 
 pub(crate) mod activity;
 mod apply_lag;
+mod beat;
 mod calls;
 mod candidates;
 mod checkpoints;

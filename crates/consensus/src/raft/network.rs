@@ -566,7 +566,7 @@ where
     }
 
     fn notice_held_max(&self) -> Duration {
-        match self.last_entries_were_batches && self.network.activity.is_busy() {
+        match self.last_entries_were_batches && self.network.activity.load().is_busy {
             true => BUSY_LINGER,
             false => NOTICE_HELD_MAX,
         }

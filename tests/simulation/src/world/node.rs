@@ -14,7 +14,9 @@ use nsquorum_consensus::{
     Cluster, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, Newcomer, NodeDescription, NodeIdentity, PeerPlace,
     join_cluster,
 };
-use nsquorum_environment::{Environment, SeededRandom, Spawn, Task, TokioClock, WallTime};
+use nsquorum_environment::{
+    Clock, Environment, Monotonic, ProcessorTimes, SeededRandom, Spawn, Task, TokioClock, WallTime,
+};
 use nsquorum_ids::{ClusterId, FeatureLevel, GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{Links, MemoryMesh, PeerIdentity};
 use nsquorum_monitor::{Monitor, Settings, Vitals};
@@ -118,9 +120,30 @@ impl Spawn for NodeSpawn {
     }
 }
 
+/// The process seems to use its one core all the time.
+struct OverworkedClock(Arc<TokioClock>);
+
+impl Clock for OverworkedClock {
+    fn now(&self) -> Monotonic {
+        self.0.now()
+    }
+
+    fn wall(&self) -> WallTime {
+        self.0.wall()
+    }
+
+    fn processor_times(&self) -> Option<ProcessorTimes> {
+        Some(ProcessorTimes {
+            used: self.now().since(Monotonic::START),
+            idle: Duration::ZERO,
+            cores: 1,
+        })
+    }
+}
+
 pub(crate) fn environment(clock: &Arc<TokioClock>, spawn: NodeSpawn) -> Environment {
     Environment {
-        clock: Arc::clone(clock) as Arc<dyn nsquorum_environment::Clock>,
+        clock: Arc::clone(clock) as Arc<dyn Clock>,
         random: Arc::new(SeededRandom::new(spawn.dice.next())),
         spawn: Arc::new(spawn),
     }
@@ -173,7 +196,10 @@ impl RunningNode {
             read_delay: start.read_delay,
             activity: start.store.disk_activity(),
         };
-        let environment = environment(&clock, spawn);
+        let mut environment = environment(&clock, spawn);
+        if start.tuning.is_overworked {
+            environment.clock = Arc::new(OverworkedClock(Arc::clone(&clock)));
+        }
         let broker = broker(environment.clone(), start.store.clone(), start.tuning);
         let links = start.mesh.join(PeerIdentity {
             cluster: (start.part != Part::Asks).then_some(CLUSTER),

@@ -13,6 +13,8 @@ pub(crate) struct Tuning {
     pub(crate) scrub_interval: Duration,
     pub(crate) erase_within: Option<Duration>,
     pub(crate) busy_from_topics: usize,
+    /// Its processors never have room, so it proposes on a beat while it is busy.
+    pub(crate) is_overworked: bool,
     pub(crate) has_monitor: bool,
 }
 
@@ -30,6 +32,7 @@ impl Tuning {
             scrub_interval: Duration::from_secs(2),
             erase_within: if erases { Some(Duration::from_secs(4)) } else { None },
             busy_from_topics: if is_busy { 1 } else { BUSY_FROM_TOPICS },
+            is_overworked: incarnation.random().is_multiple_of(8),
             has_monitor: false,
         }
     }
@@ -43,6 +46,7 @@ impl Tuning {
             scrub_interval: Duration::from_secs(24 * 3600),
             erase_within: None,
             busy_from_topics,
+            is_overworked: false,
             has_monitor: true,
         }
     }

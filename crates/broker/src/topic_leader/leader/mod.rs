@@ -10,7 +10,7 @@ mod requests;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use nsquorum_consensus::Refusal;
+use nsquorum_consensus::{NodeLoad, Refusal};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
@@ -224,10 +224,10 @@ impl TopicLeader {
         }
     }
 
-    /// Whether this node proposes to many topics, and how distant a majority is, as last looked at.
-    pub(crate) fn set_load(&mut self, is_busy: bool, round_trip: Option<Duration>) {
+    /// What this node has to do, and how distant a majority is, as last looked at.
+    pub(crate) fn set_load(&mut self, load: NodeLoad, round_trip: Option<Duration>) {
         self.common.pipeline.set_round_trip(round_trip);
-        self.common.pipeline.set_node_busy(is_busy);
+        self.common.pipeline.set_node_load(load);
     }
 
     /// Takes the answer to [`LeaderOutput::AskForChannels`].

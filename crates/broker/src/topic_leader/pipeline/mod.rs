@@ -17,4 +17,4 @@ pub(super) use self::finishes::{BUSY_FINISHES_MAX, DRAIN_FINISHES_MIN, DRAIN_LIN
 pub(super) use self::finishes::{FINISH_LINGER, FinishKind};
 pub(super) use self::proposals::{Done, Pipeline};
 #[cfg(test)]
-pub(super) use self::proposals::{GATHERED_MAX, REFUSAL_PAUSE, Ready, SLOW_COMMIT};
+pub(super) use self::proposals::{OFF_BEAT_MESSAGES, REFUSAL_PAUSE, Ready};

@@ -15,6 +15,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use nsquorum_api::Id;
+use nsquorum_consensus::NodeLoad;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
@@ -41,11 +42,9 @@ pub(in crate::topic_leader) const REFUSAL_PAUSE: Duration = Duration::from_milli
 const DISTANT_PROPOSALS_MAX: usize = 8;
 const PROPOSALS_PER_ROUND_TRIP: u32 = 6;
 
-/// On a busy node whose peers are close by, a commit that takes longer has waited for a processor or a disk.
-pub(in crate::topic_leader) const SLOW_COMMIT: Duration = Duration::from_millis(10);
-/// This many messages are worth an entry, which costs about six times a message.
-pub(in crate::topic_leader) const GATHERED_MAX: usize = 8;
-const GATHERING_TIME_MAX: Duration = Duration::from_millis(20);
+/// A batch with so many messages and FINs, or so many bytes, waits for no beat: its entry is a small part of its cost.
+pub(in crate::topic_leader) const OFF_BEAT_MESSAGES: usize = 64;
+const OFF_BEAT_BYTES: usize = 256 << 10;
 
 /// Finished numbers plus requeues of one batch. Its publishes plus commands have the same bound.
 const EVENTS_PER_BATCH_MAX: usize = 65_536;
@@ -69,22 +68,6 @@ struct Proposed {
 struct AcceptedBatch {
     proposed_at: Monotonic,
     bytes: usize,
-    /// `None` if it had enough messages to be worth its entry.
-    few_publishes: Option<usize>,
-}
-
-/// After a slow commit of few messages: the next batch waits for the publishers that were just answered.
-#[derive(Clone, Copy, Debug)]
-struct Gathering {
-    expected_requests: usize,
-    until: Monotonic,
-}
-
-/// Whether there are requests, and too few to be worth an entry. One that stores nothing counts as one message.
-fn has_few_messages<'a>(requests: impl IntoIterator<Item = &'a Request>) -> bool {
-    let first_requests = requests.into_iter().take(GATHERED_MAX);
-    let messages: u64 = first_requests.map(|request| request.message_count().max(1)).sum();
-    (1..GATHERED_MAX as u64).contains(&messages)
 }
 
 /// A batch that is ready to be proposed.
@@ -114,8 +97,9 @@ pub(in crate::topic_leader) struct Pipeline {
     just_accepted: Option<AcceptedBatch>,
     /// From proposal to acceptance, of the last batch.
     took: Duration,
-    is_node_busy: bool,
-    gathering: Option<Gathering>,
+    node_load: NodeLoad,
+    /// The beat that the next batch waits for.
+    beat_at: Option<Monotonic>,
     /// Set while the topic is overloaded.
     throttle: Option<Throttle>,
     requeues: VecDeque<Event>,
@@ -242,9 +226,8 @@ impl Pipeline {
         self.finishes.is_held()
     }
 
-    /// Whether this node proposes to many topics.
-    pub(in crate::topic_leader) const fn set_node_busy(&mut self, is_busy: bool) {
-        self.is_node_busy = is_busy;
+    pub(in crate::topic_leader) const fn set_node_load(&mut self, load: NodeLoad) {
+        self.node_load = load;
     }
 
     /// To the nearest majority, if that is distant.
@@ -571,22 +554,21 @@ impl Pipeline {
     /// When [`next`](Self::next) has a batch, if nothing happens before. `None` while it waits for one that is under
     /// way.
     pub(in crate::topic_leader) fn ready_at(&self, under_way_max: usize) -> Option<Monotonic> {
+        Some(self.due_at(under_way_max)?.max(self.beat_at.unwrap_or_default()))
+    }
+
+    /// The same without the node's beat.
+    fn due_at(&self, under_way_max: usize) -> Option<Monotonic> {
         if self.is_stalled || self.is_dropping() {
             return None;
         }
         if self.under_way.len() >= under_way_max || self.is_gathering() {
             return self.fills_link_at().map(|at| at.max(self.not_before));
         }
-        if let Some(gathering) = self.gathering
-            && self.requests.len() < gathering.expected_requests
-            && has_few_messages(&self.requests)
-        {
-            return Some(gathering.until.max(self.not_before));
-        }
         if self.has_urgent() {
             return Some(self.not_before);
         }
-        Some(self.finishes.due_at(self.is_node_busy)?.max(self.not_before))
+        Some(self.finishes.due_at(self.node_load.is_busy)?.max(self.not_before))
     }
 
     /// When a further batch may go to a distant majority. If the last one took two round trips, processors or disks are
@@ -603,8 +585,7 @@ impl Pipeline {
     }
 
     /// Whether the next batch is too small to go beside one that is under way. An entry costs the same whatever it
-    /// carries, so it needs as many requests as that batch, and [`GATHERED_MAX`] messages if a busy node's commits are
-    /// slow.
+    /// carries, so it needs as many requests as that batch.
     fn is_gathering(&self) -> bool {
         let Some(last) = self.under_way.back() else {
             return false;
@@ -612,11 +593,23 @@ impl Pipeline {
         if let Some(throttle) = &self.throttle {
             return throttle.holds_back_behind(last.content.stored_bytes());
         }
-        self.requests.len() < last.content.requests.len() || self.are_commits_slow() && has_few_messages(&self.requests)
+        self.requests.len() < last.content.requests.len()
     }
 
-    fn are_commits_slow(&self) -> bool {
-        self.is_node_busy && self.round_trip.is_none() && self.took > SLOW_COMMIT
+    /// Whether a batch that is due must wait for the node's beat. The first call chooses the beat.
+    fn waits_for_beat(&mut self, now: Monotonic) -> bool {
+        let Some(period) = self.node_load.beat.filter(|_| !self.is_worth_an_entry()) else {
+            return false;
+        };
+        let next_beat = now.as_nanos().next_multiple_of(period.as_nanos() as u64);
+        now < *self.beat_at.get_or_insert(Monotonic::from_nanos(next_beat))
+    }
+
+    fn is_worth_an_entry(&self) -> bool {
+        let first_requests = || self.requests.iter().take(OFF_BEAT_MESSAGES);
+        let messages: u64 = first_requests().map(|request| request.message_count().max(1)).sum();
+        messages as usize + self.finishes.count() >= OFF_BEAT_MESSAGES
+            || first_requests().map(Request::stored_bytes).sum::<usize>() >= OFF_BEAT_BYTES
     }
 
     /// Whether the last proposal may drop messages and has none itself. If it were refused, a batch behind it would
@@ -648,7 +641,11 @@ impl Pipeline {
         if let Some(accepted) = self.just_accepted.take() {
             self.note_commit(accepted, now);
         }
-        self.ready_at(under_way_max).filter(|at| *at <= now)?;
+        self.due_at(under_way_max).filter(|at| *at <= now)?;
+        if self.waits_for_beat(now) {
+            return None;
+        }
+        self.beat_at = None;
         let content = self.take(bytes_max.min(self.throttled_bytes_max()));
         let builder = content.build(self.next_seq, header_room);
         let ticket = self.next_ticket;
@@ -671,14 +668,8 @@ impl Pipeline {
 
     fn note_commit(&mut self, accepted: AcceptedBatch, now: Monotonic) {
         self.took = now.since(accepted.proposed_at);
-        self.gathering = None;
         if let Some(throttle) = &mut self.throttle {
             throttle.note_commit(accepted.bytes, accepted.proposed_at, now);
-        } else if self.are_commits_slow() {
-            self.gathering = accepted.few_publishes.map(|publishes| Gathering {
-                expected_requests: publishes + self.requests.len(),
-                until: now + self.took.min(GATHERING_TIME_MAX),
-            });
         }
     }
 
@@ -777,12 +768,7 @@ impl Pipeline {
     pub(in crate::topic_leader) fn accepted(&mut self, first_seq: Seq, ids: &MessageIds) -> Vec<Stored> {
         let index = self.index_under_way(first_seq);
         let proposed = self.under_way.remove(index).expect("the index was just looked up");
-        let requests = &proposed.content.requests;
-        let publishes = requests
-            .iter()
-            .filter(|request| matches!(request, Request::Publish { .. }));
         self.just_accepted = Some(AcceptedBatch {
-            few_publishes: has_few_messages(requests).then(|| publishes.count()),
             proposed_at: proposed.at,
             bytes: proposed.content.stored_bytes(),
         });

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nsquorum_consensus::NodeLoad;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation, Term};
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
@@ -13,8 +14,8 @@ use tokio::sync::oneshot;
 use super::{at_ms, channel, message};
 use crate::publishing::publish::PublishError;
 use crate::topic_leader::pipeline::{
-    BUSY_FINISHES_MAX, CommandResult, DRAIN_FINISHES_MIN, DRAIN_LINGER, EventsMark, FINISH_LINGER, FinishKind,
-    GATHERED_MAX, Mark, Pipeline, REFUSAL_PAUSE, Ready, SLOW_COMMIT, Stored,
+    BUSY_FINISHES_MAX, CommandResult, DRAIN_FINISHES_MIN, DRAIN_LINGER, EventsMark, FINISH_LINGER, FinishKind, Mark,
+    OFF_BEAT_MESSAGES, Pipeline, REFUSAL_PAUSE, Ready, Stored,
 };
 use crate::topic_shared::topic_input::{BodyRoom, Publish};
 
@@ -545,7 +546,10 @@ fn a_pause_and_the_end_of_a_channel_stand_behind_messages_for_one_channel_and_no
 fn on_a_busy_node_a_few_finished_numbers_wait_longer_unless_somebody_waits_for_them() {
     let busy = || {
         let mut pipeline = started();
-        pipeline.set_node_busy(true);
+        pipeline.set_node_load(NodeLoad {
+            is_busy: true,
+            beat: None,
+        });
         (1..=BUSY_FINISHES_MAX as u64).for_each(|seq| pipeline.finish(FinishKind::plain(FIRST), Seq::new(seq), NOW));
         pipeline
     };
@@ -567,51 +571,52 @@ fn the_finished_numbers_of_a_drain_wait_longer() {
     assert_eq!(pipeline.ready_at(8), Some(NOW + DRAIN_LINGER));
 }
 
-/// A batch with one message was proposed at `NOW`, and is accepted. So many other messages have come meanwhile.
-fn after_commit(is_node_busy: bool, waiting: usize) -> Pipeline {
+const PERIOD: Duration = Duration::from_millis(30);
+
+fn on_a_beat() -> Pipeline {
     let mut pipeline = started();
-    pipeline.set_node_busy(is_node_busy);
-    drop(publish(&mut pipeline, &["a"]));
-    let first = next(&mut pipeline).first_seq;
-    (0..waiting).for_each(|_| drop(publish(&mut pipeline, &["b"])));
-    pipeline.accepted(first, &Default::default());
+    pipeline.set_node_load(NodeLoad {
+        is_busy: true,
+        beat: Some(PERIOD),
+    });
     pipeline
 }
 
-const SLOW: Duration = SLOW_COMMIT.saturating_add(Duration::from_millis(1));
-
 #[test]
-fn an_overloaded_node_waits_for_the_publisher_that_it_has_just_answered() {
-    let mut pipeline = after_commit(true, 1);
-    assert!(next_at(&mut pipeline, NOW + SLOW).is_none());
-    assert_eq!(pipeline.ready_at(8), Some(NOW + 2 * SLOW));
-    let _again = publish(&mut pipeline, &["c"]);
-    assert_eq!(bodies(next_at(&mut pipeline, NOW + SLOW).unwrap()), ["b", "c"]);
-    let _behind = ["d", "e"].map(|body| publish(&mut pipeline, &[body]));
-    assert_eq!(pipeline.ready_at(8), None);
+fn topics_propose_on_the_same_beat_whenever_their_publishes_have_come() {
+    let beat = Monotonic::START + PERIOD * 1000;
+    for early in [1, 17, 29].map(Duration::from_millis) {
+        let mut pipeline = on_a_beat();
+        let _first = publish(&mut pipeline, &["a"]);
+        assert!(next_at(&mut pipeline, beat - early).is_none());
+        assert_eq!(pipeline.ready_at(8), Some(beat));
+        let _second = publish(&mut pipeline, &["b"]);
+        let late = beat + Duration::from_millis(2);
+        let batch = next_at(&mut pipeline, late).unwrap();
+        pipeline.accepted(batch.first_seq, &Default::default());
+        assert_eq!(bodies(batch), ["a", "b"]);
+        let _third = publish(&mut pipeline, &["c"]);
+        assert!(next_at(&mut pipeline, late).is_none());
+        assert_eq!(pipeline.ready_at(8), Some(beat + PERIOD));
+    }
 }
 
 #[test]
-fn nothing_waits_on_a_node_with_few_topics_or_quick_commits_nor_for_a_single_publisher_or_a_large_batch() {
-    assert!(next_at(&mut after_commit(false, 1), NOW + SLOW).is_some());
-    assert!(next_at(&mut after_commit(true, 1), NOW + SLOW_COMMIT).is_some());
-    assert!(next_at(&mut after_commit(true, GATHERED_MAX), NOW + SLOW).is_some());
-    let mut single = after_commit(true, 0);
-    assert!(next_at(&mut single, NOW + SLOW).is_none());
-    let _answer = publish(&mut single, &["b"]);
-    assert!(next_at(&mut single, NOW + SLOW).is_some());
-}
-
-#[test]
-fn a_single_publisher_does_not_wait_after_a_publish_of_several_messages() {
-    let mut pipeline = started();
-    pipeline.set_node_busy(true);
-    let _three = publish(&mut pipeline, &["a", "b", "c"]);
-    let first = next(&mut pipeline).first_seq;
-    pipeline.accepted(first, &Default::default());
-    assert!(next_at(&mut pipeline, NOW + SLOW).is_none());
-    let _one = publish(&mut pipeline, &["d"]);
-    assert!(next_at(&mut pipeline, NOW + SLOW).is_some());
+fn a_batch_waits_for_no_beat_once_it_is_large_or_the_node_has_room() {
+    let now = Monotonic::START + PERIOD / 2;
+    let waiting = || {
+        let mut pipeline = on_a_beat();
+        drop(publish(&mut pipeline, &["a"]));
+        assert!(next_at(&mut pipeline, now).is_none());
+        pipeline
+    };
+    let (mut many, mut large, mut relieved) = (waiting(), waiting(), waiting());
+    drop(publish(&mut many, &["b"; OFF_BEAT_MESSAGES - 1]));
+    drop(publish(&mut large, &[&"b".repeat(256 << 10)]));
+    relieved.set_node_load(NodeLoad::default());
+    for mut pipeline in [many, large, relieved] {
+        assert!(next_at(&mut pipeline, now).is_some());
+    }
 }
 
 #[test]
