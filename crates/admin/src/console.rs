@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hyper::header::ACCEPT;
+use nsquorum_access::Need;
 use nsquorum_api::ErrorCode;
 use nsquorum_api::v1::{Action, Failure};
 use nsquorum_console::Source;
@@ -24,6 +25,15 @@ impl Source for OfRequest<'_> {
         Box::pin(async move {
             let (path, query) = path.split_once('?').unwrap_or((&path, ""));
             let route = super::v1::route(&Method::GET, path)?;
+            // Nobody has asked for anything on the page for signing in, or by a poll of its frame.
+            let page = self.request.uri().path().strip_prefix(HOME);
+            let access = &self.admin.access;
+            if matches!(page, Some("sign-in" | "frame"))
+                && access.tokens().is_some()
+                && !access.allows(self.request, Need::NameList(None)).await
+            {
+                return Err(ErrorCode::AuthRequired.because("that needs an account").into());
+            }
             self.admin.permit_read(route, query, self.request).await?;
             Ok(self.admin.show(route, query, self.request).await?)
         })
@@ -50,7 +60,7 @@ struct Starting<'a>(&'a str);
 
 impl Source for Starting<'_> {
     fn get(&self, _: String) -> BoxFuture<'_, Result<Bytes, Failure>> {
-        Box::pin(async { Err(ErrorCode::Recovering.because(format!("This node is {}", self.0)).into()) })
+        Box::pin(async { Err(ErrorCode::Recovering.because(format!("The cause: {}", self.0)).into()) })
     }
 
     fn preview(&self, _: Action) -> BoxFuture<'_, Result<Bytes, Failure>> {

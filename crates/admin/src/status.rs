@@ -47,9 +47,8 @@ fn report(snapshot: &Snapshot, health: String, lineage: String) -> Report {
         name: name.to_string(),
         group: group(of),
     });
-    let pins = snapshot.pins().pinned().iter();
     Report {
-        pins: pins.map(|(flag, pin)| (flag.clone(), pin.value.clone())).collect(),
+        pins: snapshot.pinned_values(),
         state: snapshot.state(),
         problems,
         details,

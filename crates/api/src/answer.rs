@@ -248,12 +248,18 @@ pub struct Message {
 }
 
 impl Message {
-    /// Whether its body, a key, a header's value or its reason has the text.
-    pub fn matches(&self, wanted: &SearchText) -> bool {
-        let reason = self.failure.iter().map(|failure| &failure.reason);
-        let keys = self.dedup_key.iter().chain(&self.order_key);
-        let mut texts = keys.chain(reason).chain(self.headers.values());
-        texts.any(|text| wanted.is_in_key(text.as_bytes())) || wanted.is_in_body(&self.body)
+    /// Where it has the text, for people: the first of its keys, its headers' values and its body that does.
+    pub fn place_of(&self, wanted: &SearchText) -> Option<&'static str> {
+        let has_it = |text: &String| wanted.is_in_key(text.as_bytes());
+        if self.dedup_key.iter().any(has_it) {
+            Some("dedup key")
+        } else if self.order_key.iter().any(has_it) {
+            Some("order key")
+        } else if self.headers.values().any(has_it) {
+            Some("headers")
+        } else {
+            wanted.is_in_body(&self.body).then_some("body")
+        }
     }
 
     /// The body of the answer to `/messages`.

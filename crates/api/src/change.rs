@@ -160,6 +160,8 @@ pub enum Selection {
     One(Id),
     /// Those among these messages. Never empty.
     Among(Vec<Id>),
+    /// Those whose last failure [has this text](crate::checked_match), or the oldest so many of them.
+    Matching(String, Option<u64>),
 }
 
 /// How a [`Change`] is carried out.
@@ -391,6 +393,18 @@ impl TopicChange {
         }
     }
 
+    /// Which dead letters, given-up messages or retries it takes.
+    pub const fn selection(&self) -> Option<&Selection> {
+        match self {
+            Self::Retry(_, selection)
+            | Self::Redrive(_, selection)
+            | Self::RedriveGivenUp(_, selection)
+            | Self::DiscardGivenUp(_, selection)
+            | Self::Discard(_, selection) => Some(selection),
+            _ => None,
+        }
+    }
+
     /// Whether it changes settings, and so creates its topic if that is missing.
     pub const fn is_of_settings(&self) -> bool {
         matches!(self, Self::Configure { .. } | Self::SetUp(_))
@@ -444,6 +458,7 @@ impl Selection {
             Self::Among(_) => (None, Some(0)),
             Self::All => (None, None),
             Self::First(count) => (None, Some(count)),
+            Self::Matching(_, count) => (None, count),
             Self::One(id) => (Some(id), None),
         }
     }

@@ -34,7 +34,7 @@ pub use pattern::is_like;
 pub use position::{Id, InvalidPosition, Position, Timestamp};
 pub use problem::{Problem, ProblemCode, RefusedAccount, Severity, State, Subject};
 pub use query::{Parameters, QueryText};
-pub use request::{MESSAGES_MAX, Operation, Peek, Read, Request, Route};
+pub use request::{GROUP_PREFIX, Grouping, MESSAGES_MAX, Operation, Peek, Read, Request, Route, checked_match};
 pub use shared_limit::{LimitUse, SharedLimit};
 
 /// Header of the answer to `/pub`: the id under which the message was first stored.

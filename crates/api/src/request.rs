@@ -116,6 +116,8 @@ pub struct Peek {
     pub id: Option<Id>,
     /// Only the message that was stored last under this key.
     pub dedup_key: Option<Vec<u8>>,
+    /// Only the channel's messages whose last failure [has this text](checked_match).
+    pub matching: Option<String>,
     /// At most so many, from 1 to [`MESSAGES_MAX`].
     pub count: u64,
     /// Whether `id` also finds a message that is stored only because it was given up. No query sets it.
@@ -130,9 +132,39 @@ impl Default for Peek {
             from: Position::Begin,
             id: None,
             dedup_key: None,
+            matching: None,
             count: MESSAGES_DEFAULT,
             finds_given_up: false,
         }
+    }
+}
+
+/// Which messages of a channel are counted by the kinds of their failures.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grouping {
+    /// The channel.
+    pub channel: ChannelName,
+    /// Only messages in this state.
+    pub state: Option<StateFilter>,
+    /// Only messages whose last failure [has this text](checked_match).
+    pub matching: Option<String>,
+    /// Only the oldest so many.
+    pub count: Option<u64>,
+}
+
+/// Before the label of a group, it selects that group and no other.
+pub const GROUP_PREFIX: &str = "reason=";
+
+/// A text that selects messages by the reason of their last failure: a part of that, or a group.
+pub fn checked_match(text: &str) -> Result<String, Error> {
+    if text.trim().is_empty() {
+        Err(invalid("the text to match is blank, and would match everything"))
+    } else if text.starts_with('/') && text.contains('=') {
+        Err(invalid(
+            "match looks only at reasons; contains looks at a field of the body",
+        ))
+    } else {
+        Ok(text.to_owned())
     }
 }
 
@@ -225,6 +257,7 @@ impl Read {
         query.text("state", peek.state);
         query.text("from", Some(peek.from));
         query.text("id", peek.id);
+        query.text("match", peek.matching.as_ref());
         query.text("count", Some(peek.count));
         peek.dedup_key.iter().for_each(|key| query.bytes("dedup_key", key));
         format!("{}{}", Route::Messages.path(), query.0)
@@ -238,6 +271,11 @@ fn peek(given: &mut Parameters<'_>) -> Result<Peek, Error> {
         from: given.optional("from")?.unwrap_or(Position::Begin),
         id: given.optional("id")?,
         dedup_key: given.take("dedup_key").map(<[u8]>::to_vec),
+        matching: given
+            .optional::<String>("match")?
+            .as_deref()
+            .map(checked_match)
+            .transpose()?,
         count: given.optional("count")?.unwrap_or(MESSAGES_DEFAULT),
         finds_given_up: false,
     };
@@ -246,8 +284,8 @@ fn peek(given: &mut Parameters<'_>) -> Result<Peek, Error> {
         peek.id.is_some(),
         peek.dedup_key.is_some(),
     ];
-    if peek.state.is_some() && peek.channel.is_none() {
-        Err(ErrorCode::MissingArgChannel.because("a state needs a channel"))
+    if (peek.state.is_some() || peek.matching.is_some()) && peek.channel.is_none() {
+        Err(ErrorCode::MissingArgChannel.because("a state or a match of reasons needs a channel"))
     } else if starts.into_iter().filter(|is_given| *is_given).count() > 1 {
         Err(invalid("from, id and dedup_key exclude each other"))
     } else if !(1..=MESSAGES_MAX).contains(&peek.count) {

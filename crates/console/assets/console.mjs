@@ -115,11 +115,15 @@ function showLiveness() {
   const word = isPaused ? "Paused" : isOffline ? "Offline" : running;
   document.body.dataset.updates = byId("liveness").textContent = word;
   byId("banner").hidden = !isOffline;
+  for (const link of Array.from(byId("others").querySelectorAll("a"))) {
+    if (location.protocol === "https:" && link.dataset.secure) link.href = `https://${link.dataset.secure}/console/`;
+  }
 }
 
 /**
  * Updates the frame, and the view if it is live.
  * @param {boolean} withView Also a view that is not live.
+ * @returns {Promise<void>}
  */
 async function poll(withView) {
   window.clearTimeout(pollTimer);
@@ -133,6 +137,12 @@ async function poll(withView) {
   const isAnswer = Boolean(page?.getElementById("side"));
   failedPolls = isAnswer ? 0 : failedPolls + 1;
   if (page && isAnswer) {
+    // The session has ended or changed, so a snapshot must not keep its bodies.
+    if (page.getElementById("side")?.dataset.identity !== byId("side").dataset.identity) {
+      dialog.close();
+      getSelection()?.removeAllRanges();
+      if (!isWhole) return poll(true);
+    }
     // A snapshot keeps the time at which it was taken.
     const parts = isWhole ? [...FRAME_PARTS, "main"] : FRAME_PARTS.filter((id) => id !== "time");
     for (const id of parts) patch(byId(id), /** @type {Element} */ (page.getElementById(id)));
@@ -384,6 +394,10 @@ document.addEventListener("visibilitychange", () => document.hidden || isPaused 
 const theme = localStorage.getItem("theme");
 if (theme) document.documentElement.dataset.theme = theme;
 main.querySelector(".letter[aria-current]")?.scrollIntoView({ block: "nearest" });
+// On a narrow screen the open letter lies below the list.
+if (new URLSearchParams(location.search).has("id") && matchMedia("(max-width: 1150px)").matches) {
+  main.querySelector(".reading")?.scrollIntoView();
+}
 showLiveness();
 // A link from another site carries no cookie, and a request of this page does.
 if (main.dataset.refusal === "true") poll(true);

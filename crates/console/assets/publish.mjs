@@ -37,14 +37,16 @@ function show(draft, ...verdict) {
  * @param {string} route
  * @param {Draft} draft
  * @param {string} unknown What is added if the outcome is not known.
+ * @param {string} refused What is added otherwise.
  */
-async function post(route, { query, body }, unknown) {
+async function post(route, { query, body }, unknown = "", refused = "") {
   const signal = AbortSignal.timeout(ACTION_TIMEOUT_MS);
   const response = await fetch(`/topic/${route}?${query}`, { method: "POST", body, signal }).catch(() => null);
   if (!response) throw new Error(`The node did not answer, or the body is too big.${unknown}`);
   if (response.ok) return response;
   const { message, detail } = await response.json().catch(() => ({ message: `Status ${response.status}` }));
-  throw new Error(`${detail ? `${detail} (${message})` : message}.${response.status >= 500 ? unknown : ""}`);
+  const words = detail ?? message.toLowerCase().replaceAll("_", " ");
+  throw new Error(`${words} (${message}).${response.status >= 500 ? unknown : refused}`);
 }
 
 /** @param {Error} error */
@@ -75,7 +77,7 @@ async function preview() {
   try {
     checkEncoding(input("body").value);
     const draft = { query, body: await source.arrayBuffer() };
-    const keys = await (await post("keys", draft, "")).json();
+    const keys = await (await post("keys", draft)).json();
     const facts = element("dl", "facts", ...fact("Dedup key", keys.dedup_key), ...fact("Order key", keys.order_key));
     if (turn === edits) show(draft, facts, element("p", "warn", keys.warning ? `Doubtful: ${keys.warning}.` : ""));
   } catch (error) {
@@ -85,7 +87,7 @@ async function preview() {
 
 /** @param {Draft} draft */
 async function publish(draft) {
-  const { headers } = await post("publish", draft, " It may be stored all the same.");
+  const { headers } = await post("publish", draft, " It may be stored all the same.", " Nothing was stored.");
   const id = headers.get("x-nsq-message-id");
   if (!id) return element("p", "ok", "Published.");
   const href = `/console/message?${new URLSearchParams({ topic: draft.query.get("topic") ?? "", id })}`;

@@ -38,9 +38,16 @@ impl Query {
         self.raw(name).filter(|value| !value.is_empty())?.parse().ok()
     }
 
-    /// This URL with another value of one parameter. The cursor of a list does not outlive a change.
+    /// A text to search for. A blank one is none.
+    pub(crate) fn trimmed(&self, name: &str) -> Option<String> {
+        Some(self.text(name).trim().to_owned()).filter(|text| !text.is_empty())
+    }
+
+    /// This URL with another value of one parameter. The cursor of a list does not outlive a change, nor an open
+    /// message a change of the page.
     pub(crate) fn with(&self, name: &str, value: &str) -> String {
-        let kept = self.pairs.iter().filter(|pair| pair.0 != name && pair.0 != "after");
+        let is_kept = |other: &str| other != name && other != "after" && (name, other) != ("from", "id");
+        let kept = self.pairs.iter().filter(|pair| is_kept(&pair.0));
         let pairs = kept.map(|pair| (pair.0.as_str(), pair.1.as_str()));
         href(&self.view, &pairs.chain([(name, value)]).collect::<Vec<_>>())
     }
@@ -64,7 +71,12 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     pub(crate) async fn get<Q: Get>(&self, query: Q) -> Result<Q::Answer, Failure> {
         // Parts of pages that update themselves would fill the audit trail with refusals.
-        if self.is_team() && matches!(Q::ROUTE, Route::Checks | Route::Audit) && self.query.view != "audit" {
+        let is_in_vain = match Q::ROUTE {
+            Route::Checks => self.is_team(),
+            Route::Audit => self.lacks_audit_trail() && self.query.view != "audit",
+            _ => false,
+        };
+        if is_in_vain {
             return Err(ErrorCode::RoleTooLow
                 .because(format!("that needs the role {}", Q::ROUTE.role()))
                 .into());
@@ -78,7 +90,13 @@ impl Context<'_> {
         if topic.is_some() && !self.me.rights.is_empty() {
             return Some(format!("Not allowed: {refusal}."));
         }
-        let why = self.me.why.as_deref().unwrap_or_default();
+        // An account's own refusal names the next role, which may not be enough.
+        let why = self
+            .me
+            .why
+            .as_deref()
+            .filter(|_| self.me.name.is_none())
+            .unwrap_or_default();
         Some(format!(
             "This needs the role operator, and you are a {}. {why}",
             self.me.role
@@ -88,6 +106,15 @@ impl Context<'_> {
     /// Whether the caller sees only its own topics.
     pub(crate) fn is_team(&self) -> bool {
         !self.account().allows(Need::AllNames)
+    }
+
+    /// Whether the caller is a team that may not read the audit trail.
+    pub(crate) fn lacks_audit_trail(&self) -> bool {
+        let trail = Target {
+            topic: self.overview.audit_topic.as_deref(),
+            channel: None,
+        };
+        self.is_team() && !self.account().allows(Need::Bodies(trail))
     }
 
     fn account(&self) -> Account {

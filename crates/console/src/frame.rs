@@ -18,8 +18,10 @@ pub(crate) struct Frame {
     state: Line,
     time: String,
     searched: String,
-    /// Names and HTTP addresses.
-    other_nodes: Vec<(String, String)>,
+    /// Changes when the view may show what the caller must not see any more.
+    identity: String,
+    /// Names, HTTP addresses and HTTPS addresses. The last is empty for a node without one.
+    other_nodes: Vec<(String, String, String)>,
 }
 
 impl Frame {
@@ -32,6 +34,7 @@ impl Frame {
             state: Line::default(),
             time: String::new(),
             searched: String::new(),
+            identity: String::new(),
             other_nodes: Vec::new(),
         }
     }
@@ -46,6 +49,7 @@ impl Frame {
         } = context;
         let (colour, state) = match overview.state {
             State::Ok if overview.problem_count > 0 => ("warn", "Needs attention"),
+            State::Ok if overview.drill => ("warn", "Drill"),
             State::Ok => ("ok", "Healthy"),
             State::Degraded => ("warn", "Degraded"),
             State::Unavailable => ("bad", "Unavailable"),
@@ -70,7 +74,9 @@ impl Frame {
         };
         let others = others.filter_map(|node| {
             let address = node.http_address.clone().filter(is_address)?;
-            Some((visible(&node.node.name).into_owned(), address))
+            let (host, _) = address.rsplit_once(':')?;
+            let secure = node.https_port.map(|port| format!("{host}:{port}")).unwrap_or_default();
+            Some((visible(&node.node.name).into_owned(), address, secure))
         });
         Self {
             view,
@@ -82,6 +88,12 @@ impl Frame {
             state: bold(overview.cluster_name.as_deref().unwrap_or("Cluster")) + state,
             time: format!("{} UTC", context.moment(overview.time)),
             searched: query.get("q").filter(|_| query.view == "search").unwrap_or_default(),
+            identity: format!(
+                "{} {} {}",
+                me.role,
+                me.name.as_deref().unwrap_or_default(),
+                me.rights.join(" ")
+            ),
             other_nodes: others.collect(),
         }
     }

@@ -1,17 +1,15 @@
 //! The dead letters that a filter shows. The list and the dialog of its actions find them in the same way.
 
-use std::borrow::Cow;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use nsquorum_api::v1::{Failure, GetMessages, Messages};
-use nsquorum_api::{Death, IDS_MAX, Message, StateFilter};
-use nsquorum_display::kind_of_reason;
+use nsquorum_api::v1::{Failure, GetGroups, GetMessages, Group, Groups};
+use nsquorum_api::{Death, GROUP_PREFIX, StateFilter};
 
 use crate::context::Query;
 use crate::source::{Source, fetch};
 
-/// The parameters of the filter.
-pub(crate) const FILTER: [&str; 3] = ["match", "why", "from"];
+/// The parameters of the filter: a group, a text in the reason, and a text in the message.
+pub(crate) const FILTER: [&str; 3] = ["why", "match", "contains"];
 
 pub(crate) fn cause(death: &Death) -> &str {
     match death.cause.as_str() {
@@ -24,33 +22,45 @@ pub(crate) fn cause(death: &Death) -> &str {
     }
 }
 
-/// What it is grouped by: the kind of its consumer's reason, or else how its last attempt ended.
-pub(crate) fn why(letter: &Message) -> Cow<'_, str> {
-    match &letter.failure {
-        Some(failure) => kind_of_reason(&failure.reason),
-        None => letter.death.as_ref().map_or("Not known", cause).into(),
-    }
+/// Stands for a group in URLs, which proxies log and forms change the line ends of.
+pub(crate) fn digest(group: &Group) -> String {
+    format!(
+        "{:x}",
+        BuildHasherDefault::<DefaultHasher>::new().hash_one(group.label())
+    )
 }
 
-/// Stands for a reason in URLs, which proxies log and forms change the line ends of.
-pub(crate) fn digest(why: &str) -> String {
-    format!("{:x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(why))
+pub(crate) async fn groups(query: &Query, matching: Option<String>, source: &dyn Source) -> Result<Groups, Failure> {
+    let wanted = GetGroups {
+        topic: query.text("topic").to_owned(),
+        channel: query.text("channel").to_owned(),
+        state: Some(StateFilter::Dead),
+        matching,
+        ..GetGroups::default()
+    };
+    Ok(fetch(source, wanted).await?.content)
 }
 
-pub(crate) fn is_chosen(query: &Query, letter: &Message) -> bool {
-    query.text("why").is_empty() || query.text("why") == digest(&why(letter))
+/// The group that the query names, unless that has no letters any more.
+pub(crate) fn chosen<'a>(query: &Query, groups: &'a [Group]) -> Option<&'a Group> {
+    groups.iter().find(|group| digest(group) == query.text("why"))
 }
 
-/// As many as one action takes, whatever their reasons.
-pub(crate) async fn find(query: &Query, source: &dyn Source) -> Result<Messages, Failure> {
-    let wanted = GetMessages {
+/// What selects the filter's letters by their reasons.
+pub(crate) fn matching(query: &Query, chosen: Option<&Group>) -> Option<String> {
+    let of_group = chosen.map(|group| format!("{GROUP_PREFIX}{}", group.label()));
+    query.trimmed("match").or(of_group)
+}
+
+/// The filter's letters from the first on.
+pub(crate) fn wanted(query: &Query, matching: Option<String>, limit: usize) -> GetMessages {
+    GetMessages {
         topic: query.text("topic").to_owned(),
         channel: Some(query.text("channel").to_owned()),
         state: Some(StateFilter::Dead),
-        from: query.get("from"),
-        matching: query.get("match"),
-        order_key: None,
-        limit: Some(IDS_MAX as u64),
-    };
-    Ok(fetch(source, wanted).await?.content)
+        matching,
+        contains: query.trimmed("contains"),
+        limit: Some(limit as u64),
+        ..GetMessages::default()
+    }
 }

@@ -1,10 +1,12 @@
 //! The content of the dialog that shows what an action would do.
 
 use askama::Template;
+use nsquorum_access::{Account, Need, Target};
 use nsquorum_api::v1::{
-    Action, ActionKind as Kind, Failure, GetChannel, GetMessage, GetNodes, GetOverview, GetTopic, Outcome,
+    Action, ActionKind as Kind, Failure, GetChannel, GetMe, GetMessage, GetNodes, GetOverview, GetTopic, Messages,
+    Outcome,
 };
-use nsquorum_api::{ErrorCode, SettingValues, State};
+use nsquorum_api::{ErrorCode, IDS_MAX, SettingValues, State};
 use nsquorum_display::{shortened, visible};
 use nsquorum_topic::SettingSpec;
 
@@ -60,7 +62,17 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
     };
     let words = kind.to_string().replace('_', " ");
     dialog.question = words[..1].to_uppercase() + &words[1..];
-    let outcome = match inputs(query, source, &mut action).await {
+    let overview = fetch(source, GetOverview {}).await.map(|overview| overview.content);
+    let audit_topic = overview.as_ref().ok().and_then(|overview| overview.audit_topic.clone());
+    let mut selection = Line::default();
+    let fields = match query.text("pick") {
+        "" => inputs(query, source, &mut action).await,
+        _ => pick(query, source, &mut action).await.map(|words| {
+            selection = words;
+            Vec::new()
+        }),
+    };
+    let outcome = match fields {
         Err(failure) => Some(Err(failure)),
         Ok(fields) => {
             dialog.fields = fields;
@@ -68,12 +80,11 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
             dialog.effect = missing.map(dim).unwrap_or_default();
             match missing {
                 Some(_) => None,
-                None => Some((source.preview(action.clone()).await).and_then(|body| decode::<Outcome>(&body))),
+                None => Some(preview(&action, audit_topic, source).await),
             }
         }
     };
     dialog.add_common_fields(query, &action);
-    let overview = fetch(source, GetOverview {}).await.map(|overview| overview.content);
     if action.unaudited || overview.is_ok_and(|overview| overview.audit_topic.is_some() && overview.state != State::Ok)
     {
         let label = "Go on even if the audit trail cannot be written";
@@ -84,7 +95,8 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
     match outcome {
         Some(Ok(outcome)) => {
             let key = dedup_key_of(&action, source).await;
-            dialog.offer(action, outcome.content);
+            dialog.offer(action, outcome);
+            dialog.effect = selection + dialog.effect;
             if let Some(key) = key {
                 dialog.question = format!("{} ({})?", dialog.label, visible(&key.replace('\n', " ")));
             }
@@ -93,6 +105,46 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
         None => {}
     }
     dialog
+}
+
+/// A team's name for something new is judged here first, because each refused letter of it would be audited.
+async fn preview(action: &Action, audit_topic: Option<String>, source: &dyn Source) -> Result<Outcome, Failure> {
+    if matches!(action.kind, Kind::CreateTopic | Kind::CreateChannel) {
+        let me = fetch(source, GetMe {}).await?.content;
+        let need = Need::Operate(Target {
+            topic: action.topic.as_deref(),
+            channel: action.channel.as_deref(),
+        });
+        if let Err(refusal) = Account::of_me(&me, audit_topic).check(need) {
+            return Err(refusal.code().because(refusal).into());
+        }
+    }
+    Ok(decode::<Outcome>(&source.preview(action.clone()).await?)?.content)
+}
+
+/// Narrows the action to the ticked dead letters, or to those of the filter. Returns what the preview cannot say.
+async fn pick(query: &Query, source: &dyn Source, action: &mut Action) -> Result<Line, Failure> {
+    if query.text("pick") != "filter" {
+        action.ids = Some(query.text("ids").split(',').filter_map(|id| id.parse().ok()).collect());
+        return Ok(Line::default());
+    }
+    let groups = match query.text("why") {
+        "" => Vec::new(),
+        _ => letters::groups(query, None, source).await?.groups,
+    };
+    let matching = letters::matching(query, letters::chosen(query, &groups));
+    if matching.is_none() && (!query.text("why").is_empty() || query.trimmed("contains").is_none()) {
+        action.ids = Some(Vec::new());
+        return Ok(Line::default());
+    }
+    if query.trimmed("contains").is_none() {
+        action.matching = matching;
+        return Ok(Line::default());
+    }
+    let found = fetch(source, letters::wanted(query, matching, IDS_MAX)).await?.content;
+    action.ids = Some(found.messages.iter().map(|letter| letter.id).collect());
+    let rest = "These are only the first matches. Repeat this, or give the command `--contains`, which takes all.";
+    Ok(prose(&Messages::where_matches_are(&found.places)) + found.next.map(|_| prose(rest).class("warn")))
 }
 
 /// The dedup key of the action's one message, if the caller may read it.
@@ -198,19 +250,6 @@ async fn inputs(query: &Query, source: &dyn Source, action: &mut Action) -> Resu
             "begin, end, an id, 1h, or a time such as 2026-12-01 09:30",
         ),
         Kind::SetReplicas => field("count", "Replicas", "3"),
-        Kind::Redrive | Kind::Discard if !query.text("pick").is_empty() => {
-            action.ids = Some(match query.text("pick") {
-                "filter" => {
-                    let found = letters::find(query, source).await?.messages.into_iter();
-                    found
-                        .filter(|letter| letters::is_chosen(query, letter))
-                        .map(|letter| letter.id)
-                        .collect()
-                }
-                _ => query.text("ids").split(',').filter_map(|id| id.parse().ok()).collect(),
-            });
-            Vec::new()
-        }
         Kind::Redrive | Kind::Discard if action.id.is_none() => field("count", "Only the oldest", "A number"),
         Kind::MoveReplica => {
             let nodes = fetch(source, GetNodes {})
@@ -244,10 +283,12 @@ fn setting_inputs(query: &Query, settings: Option<SettingValues>, action: &mut A
         let (field, memory) = (format!("set.{name}"), format!("was.{name}"));
         let before = query.raw(&memory).or(present.as_deref()).unwrap_or_default();
         let value = query.raw(&field).unwrap_or(before);
-        let hint = SettingSpec::named(&name)
+        let spec = SettingSpec::named(&name);
+        let hint = spec
             .map(|spec| format!("{}, such as {}", spec.plain_values(), spec.example))
             .unwrap_or_default();
-        fields.extend([Field::text(&field, &name, &hint, value), Field::hidden(&memory, before)]);
+        let input = Field::text(&field, &name, &hint, value).explained(spec.map_or("", |spec| spec.meaning));
+        fields.extend([input, Field::hidden(&memory, before)]);
         if value != before {
             action.settings.insert(name, value.to_owned());
         }

@@ -4,11 +4,9 @@
 //! log gets it.
 
 mod body;
-mod reasons;
 mod units;
 mod visible;
 
 pub use body::{Body, BodyForm, Token, TokenKind, hex_dump, lossy_text};
-pub use reasons::kind_of_reason;
 pub use units::{bytes, counted, duration, number, rate};
 pub use visible::{Piece, pieces, shell_word, shortened, visible, visible_json};

@@ -248,7 +248,9 @@ impl Table {
                 failing: None,
             };
             let mut observed = before.map_or(first, |(_, observed)| observed.clone());
-            if before.is_some_and(|(before, _)| before.finishes < channel.finishes) {
+            // A channel that the row before lacks was made since.
+            let finishes_before = before.map(|(before, _)| before.finishes).or(old.map(|_| 0));
+            if finishes_before.is_some_and(|finishes| finishes < channel.finishes) {
                 (observed.last_finish, observed.failing) = (Some(now.wall), None);
             } else if let Some(more @ 1..) = before.and_then(|(before, _)| channel.returns.checked_sub(before.returns))
             {

@@ -44,6 +44,7 @@ pub use batch::{
 pub use calls::{Calls, StoredCall};
 pub use channel::dead_letters::{DeadLetters, Death};
 pub use channel::ending::Ending;
+pub use channel::failure_kinds::{FailureKinds, NO_REASON};
 pub use channel::given_up::{GIVEN_UP_MAX, GivenUp, GivenUpMessage};
 pub use channel::{CLIENTS_ATTEMPTS_MAX, Channel, Exception, SuspectFinishes};
 pub use format::FormatError;

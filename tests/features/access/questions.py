@@ -82,6 +82,7 @@ READS = [
     *ask(f"GET /messages/export, GET /api/v1/message?id={ID}, GET /api/v1/message/body?id={ID}", TOPICS),
     *ask("GET /api/v1/channel", CHANNELS),
     *ask("GET /messages, GET /api/v1/messages", [*CHANNELS, "ours", "ours/c.dead", "audit"]),
+    *ask("GET /api/v1/groups", [*CHANNELS, "ours/c.dead"]),
     *ask("GET /console, GET /console/console.css, GET /console/, GET /console/problems, GET /console/nodes"),
     *ask("GET /console/clients, GET /console/audit, GET /console/sign-in, GET /console/frame"),
     *ask("GET /console/topics, GET /console/channels, GET /console/search?q=hello", is_list=True),

@@ -52,7 +52,7 @@ class BillingRun(OneNode):
     def test_a_match_beyond_one_request_takes_its_kind_and_nothing_else(self):
         self.fill([f"RE-{number}" for number in range(1200)])
         self.fail_by_kind(1200)
-        kinds = {"book RE-#: read #.#.#.#:#: timeout": 1080, "book RE-#: unknown currency": 120}
+        kinds = {"book RE-#: read #: timeout": 1080, "book RE-#: unknown currency": 120}
         until(lambda: self.groups() == kinds or self.groups(), "two kinds")
         self.assertEqual(len(self.lines("dead list invoices/billing -n 7 --match currency")), 7)
 
@@ -61,11 +61,15 @@ class BillingRun(OneNode):
         self.assertIn("blank", self.ask(discard, " ", "--yes", code=2).stderr)
         self.ask(discard, "currency", "--all", code=2)
         self.assertIn("needs --yes", self.ask(discard, "currency", code=1).stderr)
-        self.assertEqual(self.lines(discard, "currency", "--dry-run"), [{"count": 120}])
+        self.assertEqual(self.lines(discard, "currency", "--dry-run")[0]["count"], 120)
+        self.assertEqual(self.lines(discard, "customer", "--yes"), [{"count": 0}])
+        self.assertIn("contains", self.ask(discard, "/number=RE-1", code=2).stderr)
+        by_content = self.ask("dead discard invoices/billing --dry-run --contains", "RE-119")
+        self.assertIn("The text is in the dedup key of 11.", by_content.stderr)
         self.assertEqual(self.groups(), kinds)
 
         self.assertEqual(self.lines(discard, "currency", "--count=20", "--yes"), [{"count": 20}])
-        redriven = self.lines("dead redrive invoices/billing --match", "book RE-#: read #.#.#.#:#: timeout")
+        redriven = self.lines("dead redrive invoices/billing --match", "reason=book RE-#: read #: timeout")
         self.assertEqual(redriven, [{"count": 1080}])
         self.assertEqual(self.groups(), {"book RE-#: unknown currency": 100})
 
@@ -76,7 +80,7 @@ class BillingRun(OneNode):
         self.assertEqual(self.lines(retry, "no such text"), [{"count": 0}])
         self.assertEqual(self.lines(retry, "currency"), [{"count": 2}])
         waiting = self.groups("peek invoices/billing --state deferred")
-        self.assertEqual(waiting, {"book RE-#: read #.#.#.#:#: timeout": 18})
+        self.assertEqual(waiting, {"book RE-#: read #: timeout": 18})
 
     def test_outcomes_tell_emptied_from_booked_and_two_ranges_do_not_overlap(self):
         self.fill(["=1+1", "RE-2"])
@@ -95,12 +99,15 @@ class BillingRun(OneNode):
         *after, end_of_second = self.lines(outcomes, "--from", border)
         self.assertEqual([before, after], [rows[:2], rows[2:]])
         self.assertTrue(end_of_first["complete"] and end_of_second["complete"])
+        self.assertEqual([end_of_first[name] for name in ("from", "until", "open")], ["begin", border, False])
+        self.assertEqual([end_of_second[name] for name in ("from", "until", "open")], [border, "end", True])
+        self.ask(outcomes, "--from", border, "--until", border, code=1)
         self.assertFalse(self.lines(outcomes, "--count=3", code=PARTIAL)[-1]["complete"])
         self.assertFalse(self.lines(outcomes, "--count=3", "--accept-partial")[-1]["complete"])
         self.assertTrue(self.lines(outcomes, "--count=4")[-1]["complete"])
 
         sheet = self.ask(outcomes, "--csv").stdout.removeprefix("\ufeff")
-        self.assertEqual([row["dedup_key"] for row in csv.DictReader(io.StringIO(sheet))][:2], ["'=1+1", "RE-2"])
+        self.assertEqual([row["dedup_key"] for row in csv.DictReader(io.StringIO(sheet))][:2], ["'=1+1", "'RE-2"])
         self.assertIn("goes back to " + rows[0]["timestamp"][:19], self.ask("find invoices RE-9", code=1).stderr)
 
     def test_outcomes_are_not_complete_where_finished_messages_are_gone(self):
@@ -141,7 +148,7 @@ class BillingRun(OneNode):
         reasons = {"a": "timeout", "b": "timeout of db", "c": "trace\nline 7"}
         self.fill(reasons)
         self.work(3, lambda number: {"action": "bury", "reason": reasons[number]})
-        for text, keys in [("timeout", "ab"), ("reason=timeout", "a"), ("trace<U+000A>line #", "c")]:
+        for text, keys in [("timeout", "ab"), ("reason=timeout", "a"), ("trace<U+000A>line 7", "c")]:
             listed = self.lines("dead list invoices/billing --match", text)
             self.assertEqual("".join(letter["dedup_key"] for letter in listed), keys)
 

@@ -5,7 +5,7 @@ use nsquorum_access::{Need, Target};
 use nsquorum_api::v1::{self, Action, ActionKind as Kind, ActionQuery, Outcome, Route};
 use nsquorum_api::{
     Change, ChangeOptions, ChannelSetUp, Error, ErrorCode, IDS_MAX, Id, Position, REPLICAS_MAX, Selection, SetUp,
-    TopicChange,
+    TopicChange, checked_match,
 };
 use nsquorum_http::{AuditEntry, Query, Recording, Request};
 use nsquorum_ids::{ClusterId, NodeId};
@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::figures::no_channel;
 use super::messages::{channel_name, topic_name};
-use super::previews::described;
+use super::previews::{described, waits};
 use super::{answer, invalid, refused, to_bytes};
 use crate::admin::Admin;
 use crate::change::status_of;
@@ -33,6 +33,7 @@ fn refuse_rest(rest: &Action) -> Result<(), Error> {
         ("cluster", rest.cluster.is_some()),
         ("id", rest.id.is_some()),
         ("ids", rest.ids.is_some()),
+        ("match", rest.matching.is_some()),
         ("with_withdrawn", rest.with_withdrawn),
         ("given_up", rest.given_up),
         ("resend", rest.resend),
@@ -62,7 +63,18 @@ fn take_set_up(action: &mut Action) -> Result<SetUp, Error> {
     })
 }
 
-fn selection_of(id: Option<Id>, count: Option<u64>, ids: Option<Vec<Id>>) -> Result<Selection, Error> {
+fn selection_of(
+    id: Option<Id>,
+    count: Option<u64>,
+    ids: Option<Vec<Id>>,
+    matching: Option<String>,
+) -> Result<Selection, Error> {
+    if let Some(text) = matching {
+        if id.is_some() || ids.is_some() {
+            return Err(invalid("match excludes id and ids"));
+        }
+        return Ok(Selection::Matching(checked_match(&text)?, count));
+    }
     match (Selection::of(id, count)?, ids) {
         (selection, None) => Ok(selection),
         (Selection::All, Some(ids)) if (1..=IDS_MAX).contains(&ids.len()) => Ok(Selection::Among(ids)),
@@ -88,7 +100,7 @@ fn options_of(action: &Action, change: &Change, request: &Request) -> Result<Cha
                 | TopicChange::Retry(_, Selection::All)
         )
     );
-    let bounds = ["id", "ids", "count"].into_iter().filter(|_| takes_all);
+    let bounds = ["id", "ids", "count", "match"].into_iter().filter(|_| takes_all);
     let is_of_dead_letters = matches!(
         change,
         Change::Topic(_, TopicChange::Redrive(..) | TopicChange::Discard(..))
@@ -172,6 +184,15 @@ impl Admin {
                 return Err(noted.await.map_or_else(refused, |()| error));
             }
         };
+        // Its count would tell what reasons say.
+        if action.matching.is_some() && !self.access.allows(request, Need::Bodies(need.target())).await {
+            let permit = self
+                .access
+                .permit(request, Need::Bodies(need.target()), Recording::OnlyRefusal, || {
+                    asked.clone()
+                });
+            let _no_change = permit.await.map_err(refused)?;
+        }
         let describe = |need: Need<'_>| {
             if action.channels.is_empty() {
                 asked.clone()
@@ -179,6 +200,7 @@ impl Admin {
                 audit_entry(&action.part(need.target().channel), request, need)
             }
         };
+        let is_needless = self.exists_already(&change).await;
         let changed = self.change(request, describe, &change, options).await;
         let changed = changed.map_err(refused)?;
         let mut details = changed.map_err(|error| match (error.code, &action.topic, &action.channel) {
@@ -194,7 +216,14 @@ impl Admin {
             }
             self.monitor.note_change();
         }
-        let (label, effect, confirm) = described(&action, &details);
+        let (mut label, mut effect, confirm) = described(&action, &details);
+        if is_needless {
+            let name = action.channel.as_ref().or(action.topic.as_ref());
+            label = format!("Keep {}, which exists already", name.map_or("it", String::as_str));
+            effect = "Nothing changes.".to_owned();
+        } else if action.kind == Kind::Seek && action.dry_run {
+            effect += &self.waits_after_seek(&action).await.unwrap_or_default();
+        }
         let as_of = details.as_of.map(|bound| bound.to_string());
         let bound = as_of.clone().filter(|_| action.dry_run && takes_bound(&change));
         let outcome = Outcome {
@@ -209,6 +238,26 @@ impl Admin {
             details,
         };
         Ok(answer(origin.unwrap_or_default(), outcome))
+    }
+
+    async fn exists_already(&self, change: &Change) -> bool {
+        match change {
+            Change::CreateTopic(topic) => self.broker.cluster().has_topic(topic),
+            Change::Topic(topic, TopicChange::CreateChannel(name)) => self
+                .broker
+                .channels(topic)
+                .await
+                .is_some_and(|names| names.contains(name)),
+            _ => false,
+        }
+    }
+
+    async fn waits_after_seek(&self, action: &Action) -> Option<String> {
+        let topic = action.topic.as_ref()?;
+        self.monitor.refresh(topic).await;
+        let snapshot = self.monitor.snapshot().await.ok()?;
+        let (channel, _) = snapshot.channel(topic, action.channel.as_ref()?)?;
+        Some(waits(snapshot.topic(topic).ok()?.0, channel))
     }
 
     async fn node_id(&self, name: String) -> Result<NodeId, Error> {
@@ -243,7 +292,7 @@ impl Admin {
                 },
             ),
             Kind::Retry => {
-                let selection = selection_of(action.id.take(), None, action.ids.take())?;
+                let selection = selection_of(action.id.take(), None, action.ids.take(), action.matching.take())?;
                 Change::Topic(topic()?, TopicChange::Retry(channel()?, selection))
             }
             Kind::Redrive | Kind::Discard => {
@@ -254,7 +303,12 @@ impl Admin {
                     _ if is_of_given_up => TopicChange::DiscardGivenUp,
                     _ => TopicChange::Discard,
                 };
-                let selection = selection_of(action.id.take(), action.count.take(), action.ids.take())?;
+                let selection = selection_of(
+                    action.id.take(),
+                    action.count.take(),
+                    action.ids.take(),
+                    action.matching.take(),
+                )?;
                 Change::Topic(topic()?, sweep(channel()?, selection))
             }
             Kind::ConfigureTopic if !action.channels.is_empty() => {

@@ -84,6 +84,7 @@ impl Admin {
             | Route::Jobs
             | Route::Me
             | Route::Messages
+            | Route::Groups
             | Route::Message
             | Route::Find
             | Route::Audit
@@ -116,6 +117,7 @@ impl Admin {
             Route::Channel => self.channel_detail(v1::parse(query)?, request).await?,
             Route::Clients => self.client_list(v1::parse(query)?, request).await?,
             Route::Messages => answer(origin().await?, self.messages_of(v1::parse(query)?).await?),
+            Route::Groups => answer(origin().await?, self.groups_of(v1::parse(query)?).await?),
             Route::Message => answer(origin().await?, self.message_detail(v1::parse(query)?, request).await?),
             Route::Find => answer(origin().await?, self.find(v1::parse(query)?, request).await?),
             Route::Audit => answer(origin().await?, self.audit(v1::parse(query)?).await?),

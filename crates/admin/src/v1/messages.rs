@@ -1,9 +1,15 @@
 //! The routes that show messages. The leader hands out pages of them, and this node looks through those.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use nsquorum_access::Need;
-use nsquorum_api::v1::{GetBody, GetMessage, GetMessages, MessageDetail, MessageHistory, Messages, Whereabouts};
-use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Peek, Position};
+use nsquorum_api::v1::{
+    GetBody, GetGroups, GetMessage, GetMessages, Groups, MessageDetail, MessageHistory, Messages, Whereabouts,
+};
+use nsquorum_api::{
+    Error, ErrorCode, Grouping, Id, MESSAGES_MAX, Message, MessageState, Peek, Position, checked_match,
+};
 use nsquorum_broker::TraceRequest;
 use nsquorum_http::Request;
 use nsquorum_keys::SearchText;
@@ -90,20 +96,29 @@ impl Admin {
                 let of_key = page
                     .into_iter()
                     .filter(|message| order_key.is_none() || message.order_key == order_key);
-                let fitting = of_key.filter(|message| text.as_ref().is_none_or(|text| message.matches(text)));
-                fitting
-                    .map(|message| cut(message, LISTED_BYTES_MAX))
-                    .collect::<Vec<_>>()
+                let fitting = of_key.filter_map(|message| {
+                    let place = match &text {
+                        Some(text) => Some(message.place_of(text)?),
+                        None => None,
+                    };
+                    Some((cut(message, LISTED_BYTES_MAX), place))
+                });
+                fitting.collect::<Vec<_>>()
             };
             messages.extend(self.broker.environment().run_blocking(sift).await);
             if messages.len() > wanted.limit || budget.is_spent() {
-                break Some(messages.get(wanted.limit).map_or(behind, |message| message.id));
+                break Some(messages.get(wanted.limit).map_or(behind, |(message, _)| message.id));
             }
             peek.from = Position::Id(behind);
         };
         messages.truncate(wanted.limit);
+        let mut places = BTreeMap::new();
+        for place in messages.iter().filter_map(|(_, place)| *place) {
+            *places.entry(place.to_owned()).or_default() += 1;
+        }
         Ok(Messages {
-            messages,
+            messages: messages.into_iter().map(|(message, _)| message).collect(),
+            places,
             scanned: budget.scanned,
             next,
         })
@@ -112,8 +127,9 @@ impl Admin {
     pub(super) async fn messages_of(&self, query: GetMessages) -> Result<Messages, Error> {
         let (topic, limit) = (topic_name(&query.topic)?, limit_of(query.limit)?);
         let channel = query.channel.as_deref().map(channel_name).transpose()?;
-        if query.state.is_some() && channel.is_none() {
-            return Err(ErrorCode::MissingArgChannel.because("a state needs a channel"));
+        let matching = query.matching.as_deref().map(checked_match).transpose()?;
+        if (query.state.is_some() || matching.is_some()) && channel.is_none() {
+            return Err(ErrorCode::MissingArgChannel.because("a state or a match of reasons needs a channel"));
         }
         let from = match query
             .from
@@ -129,7 +145,7 @@ impl Admin {
         };
         let wanted = Wanted {
             text: query
-                .matching
+                .contains
                 .filter(|text| !text.is_empty())
                 .map(|text| SearchText::new(&text)),
             order_key: query.order_key,
@@ -147,12 +163,23 @@ impl Admin {
                 channel,
                 state: query.state,
                 from,
+                matching,
                 ..Peek::default()
             },
             wanted,
             &mut budget,
         )
         .await
+    }
+
+    pub(super) async fn groups_of(&self, query: GetGroups) -> Result<Groups, Error> {
+        let grouping = Grouping {
+            channel: channel_name(&query.channel)?,
+            state: query.state,
+            matching: query.matching.as_deref().map(checked_match).transpose()?,
+            count: query.count,
+        };
+        self.broker.leaders().groups(&topic_name(&query.topic)?, grouping).await
     }
 
     pub(super) async fn message_detail(&self, query: GetMessage, request: &Request) -> Result<MessageDetail, Error> {

@@ -1,7 +1,7 @@
 //! What an action does, in words.
 
-use nsquorum_api::Effect;
-use nsquorum_api::v1::{Action, ActionKind as Kind};
+use nsquorum_api::v1::{Action, ActionKind as Kind, Channel, Topic};
+use nsquorum_api::{Effect, GROUP_PREFIX};
 use nsquorum_display::{counted, number, visible};
 
 /// Its label, what follows from it, and the name to type first.
@@ -15,8 +15,37 @@ pub(super) fn described(action: &Action, effect: &Effect) -> (String, String, Op
     };
     let (label, words) = words(action, effect);
     let caution = action.caution().map(|text| format!(" {text}")).unwrap_or_default();
-    let words = words + &caution + &losses(action, effect);
+    let words = selection(action) + &words + &caution + &losses(action, effect);
     (label, words, confirm.map(text))
+}
+
+/// Which of a channel's messages do not come at once after a seek.
+pub(super) fn waits(topic: &Topic, channel: &Channel) -> String {
+    let has_dead_letters = channel.dead > channel.given_up;
+    let sentences = [
+        (channel.paused, " The channel stays paused, so all of them wait."),
+        (
+            topic.paused,
+            " The topic is paused, so what was published since then waits.",
+        ),
+        (channel.deferred > Some(0), " Deferred messages wait for their time."),
+        (
+            has_dead_letters,
+            " Dead letters before that place stay dead. With order=on, later messages of their keys wait behind them.",
+        ),
+    ];
+    let fitting = sentences.into_iter().filter(|(fits, _)| *fits);
+    fitting.map(|(_, sentence)| sentence).collect()
+}
+
+fn selection(action: &Action) -> String {
+    let Some(text) = &action.matching else {
+        return String::new();
+    };
+    match text.strip_prefix(GROUP_PREFIX) {
+        Some(group) => format!("They are of the group “{}”. ", visible(group)),
+        None => format!("The reasons of their last failures have “{}”. ", visible(text)),
+    }
 }
 
 fn text(field: &Option<String>) -> String {
@@ -92,6 +121,10 @@ fn settings(action: &Action, effect: &Effect) -> String {
     sentences.push("What is missing is created.".to_owned());
     sentences.extend(effect.start_of_new_channels());
     sentences.extend(effect.key_cautions());
+    let is_on = |name| action.settings.get(name).is_some_and(|value| value == "on");
+    if is_on("fair") && !is_on("order") {
+        sentences.push("fair=on does nothing on a channel without order=on.".to_owned());
+    }
     if action.force && action.settings.contains_key("order_key") {
         sentences.push("Under another order_key, later messages can overtake earlier ones.".to_owned());
     }

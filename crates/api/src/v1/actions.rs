@@ -47,11 +47,11 @@ pub enum ActionKind {
     Seek,
     /// Needs `id`.
     Finish,
-    /// Delivers dead letters again: `id`, `ids`, the oldest `count`, or all.
+    /// Delivers dead letters again: `id`, `ids`, those that `match`, the oldest `count`, or all.
     Redrive,
     /// Drops dead letters, chosen likewise.
     Discard,
-    /// Makes waiting retries due now: that of `id`, or all.
+    /// Makes waiting retries due now: that of `id`, those that `match`, or all.
     Retry,
     /// Needs `topic` and `id`: the dedup key of that dead or withdrawn message can be published again.
     ReleaseKey,
@@ -98,6 +98,10 @@ pub struct Action {
     /// 1 to 1,000 dead letters, given-up messages or retries. Other messages among them are passed over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ids: Option<Vec<Id>>,
+    /// Only the dead letters or retries whose last failure has this text in its reason. `reason=TEXT` selects the group
+    /// `TEXT`. It needs the right to read the channel's messages.
+    #[serde(default, rename = "match", skip_serializing_if = "Option::is_none")]
+    pub matching: Option<String>,
     /// How many dead letters or replicas.
     pub count: Option<u64>,
     /// Where a channel begins, or the node that gets a replica.
@@ -192,6 +196,7 @@ impl Action {
             channels: BTreeMap::new(),
             force: false,
             ids: None,
+            matching: None,
             with_withdrawn: false,
             given_up: false,
             resend: false,
@@ -245,14 +250,13 @@ impl Action {
         names.extend(self.host.iter().chain(&self.cluster).cloned());
         names.extend(self.settings.iter().map(|(name, value)| format!("{name}={value}")));
         let count = self.count.map(|count| count.to_string());
+        let takes_all = self.id.is_none() && self.ids.is_none() && self.matching.is_none() && count.is_none();
         match self.kind {
             Kind::DisconnectClient => flags.extend(self.node.iter().map(|node| format!("--node={}", shell_word(node)))),
             Kind::SetReplicas => names.extend(count),
             Kind::MoveReplica => flags.extend(self.node.iter().map(|node| format!("--from={}", shell_word(node)))),
             Kind::DrainNode | Kind::RemoveNode | Kind::UndrainNode => names.extend(self.node.clone()),
-            Kind::Discard | Kind::Retry if self.id.is_none() && self.ids.is_none() && count.is_none() => {
-                flags.push("--all".to_owned())
-            }
+            Kind::Discard | Kind::Retry if takes_all => flags.push("--all".to_owned()),
             _ => flags.extend(count.map(|count| format!("--count={count}"))),
         }
         flags.extend(
@@ -261,6 +265,7 @@ impl Action {
                 .chain(self.ids.iter().flatten())
                 .map(|id| format!("--id={id}")),
         );
+        flags.extend(self.matching.iter().map(|text| format!("--match={}", shell_word(text))));
         flags.extend(self.given_up.then(|| "--given-up".to_owned()));
         flags.extend(self.resend.then(|| "--resend".to_owned()));
         flags.extend(self.with_withdrawn.then(|| "--with-withdrawn".to_owned()));

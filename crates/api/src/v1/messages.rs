@@ -1,5 +1,8 @@
 //! Messages, and the audit trail. Bodies, keys, consumers' names and reasons are untrusted.
 
+use std::collections::BTreeMap;
+
+use nsquorum_display::{counted, number};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -17,8 +20,63 @@ pub struct Messages {
     pub messages: Vec<Message>,
     /// How many messages were looked at.
     pub scanned: u64,
+    /// With `contains`: how many of the messages have the text in their `body`, `dedup key`, `order key` or `headers`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub places: BTreeMap<String, u64>,
     /// Where to go on; `null` if the end was reached.
     pub next: Option<Id>,
+}
+
+impl Messages {
+    /// Says where matches have their text, by the counts of [`places`](Self::places).
+    pub fn where_matches_are(places: &BTreeMap<String, u64>) -> String {
+        let places = places
+            .iter()
+            .map(|(place, count)| format!("the {place} of {}", number(*count)));
+        format!("The text is in {}.", Vec::from_iter(places).join(", "))
+    }
+}
+
+/// The messages whose last failures are of one kind.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Group {
+    /// With `#` for ids, addresses and numbers that take many values. `null` if none is known, and for the rest.
+    pub reason: Option<String>,
+    /// How many.
+    pub count: u64,
+    /// The oldest.
+    pub first_id: Id,
+    /// Whether it has all kinds beyond the first thousand.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rest: bool,
+}
+
+impl Group {
+    /// The label of the rest.
+    pub const REST: &str = "(all further kinds)";
+
+    /// What people see, and what selects it.
+    pub fn label(&self) -> &str {
+        let nameless = if self.rest { Self::REST } else { "(no reason known)" };
+        self.reason.as_deref().unwrap_or(nameless)
+    }
+}
+
+/// A channel's failed messages by the kinds of their last failures.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Groups {
+    /// The largest first.
+    pub groups: Vec<Group>,
+    /// Messages that do not `match` the text of their group, and whose whole reasons the topic has dropped.
+    pub abridged: u64,
+}
+
+impl Groups {
+    /// Says why a match may lack messages.
+    pub fn blind_spot(&self) -> Option<String> {
+        let messages = counted(self.abridged, "other message");
+        (self.abridged > 0).then(|| format!("Of {messages} only the group is known, and not what its # stands for."))
+    }
 }
 
 /// Where a message is in one channel.
@@ -134,6 +192,9 @@ pub struct Suggestion {
 impl Found {
     /// The most hits of one page.
     pub const HITS_MAX: usize = 20;
+
+    /// What whoever has found nothing should know.
+    pub const REACH: &str = "finished messages are found only while their topics keep them";
 }
 
 impl Hit {

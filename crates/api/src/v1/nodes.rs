@@ -158,6 +158,15 @@ pub struct Overview {
     pub problems: Vec<Problem>,
     /// How many there are.
     pub problem_count: u64,
+    /// The first twenty of what `status` gives as advice. They are no problems.
+    #[serde(default)]
+    pub notes: Vec<Problem>,
+    /// Whether `restore --drill` has made the cluster.
+    #[serde(default)]
+    pub drill: bool,
+    /// The pinned settings, by their flags without dashes. A team sees none.
+    #[serde(default)]
+    pub pins: std::collections::BTreeMap<String, String>,
     /// Sums.
     pub totals: Totals,
     /// The nodes, by name.

@@ -175,13 +175,34 @@ pub struct GetMessages {
     pub state: Option<StateFilter>,
     /// `begin` (the default), an id, a date, a time, an age such as `1h`, or `end` for the newest messages.
     pub from: Option<String>,
-    /// Text in the body, a key or the failure reason, or `/pointer=value` for a field of JSON.
+    /// Text in the reason of the last failure, or `reason=TEXT` for the group `TEXT`; needs `channel`.
     #[serde(rename = "match")]
     pub matching: Option<String>,
+    /// Text in the body, a key or a header's value, or `/pointer=value` for a field of JSON.
+    pub contains: Option<String>,
     /// Only those with this order key.
     pub order_key: Option<String>,
     /// How many; 50 by default, 1,000 at most.
     pub limit: Option<u64>,
+}
+
+/// A channel's failed messages by the kinds of their last failures. It reads no body.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+pub struct GetGroups {
+    /// The topic.
+    pub topic: String,
+    /// The channel.
+    pub channel: String,
+    /// Only the messages in this state. Without it: all unfinished ones.
+    pub state: Option<StateFilter>,
+    /// Text in the reason of the last failure, or `reason=TEXT` for the group `TEXT`.
+    #[serde(rename = "match")]
+    pub matching: Option<String>,
+    /// Only the oldest so many messages.
+    pub count: Option<u64>,
+    /// Goes on although the audit trail cannot be written. That needs the right to change things.
+    pub unaudited: Option<bool>,
 }
 
 /// One message, by `id` or by `key`.

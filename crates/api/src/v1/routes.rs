@@ -8,10 +8,10 @@ use super::actions::{Action, ActionQuery, Outcome};
 use super::answers::List;
 use super::description::{AnyJson, Binary, Description, Json, NoQuery, Nothing, Operation};
 use super::hosts::{GetHosts, Host};
-use super::messages::{Audit, Found, MessageDetail, Messages};
+use super::messages::{Audit, Found, Groups, MessageDetail, Messages};
 use super::nodes::{CheckNode, Finding, History, Job, Node, NodeChecked, Overview};
 use super::queries::{
-    GetAudit, GetBody, GetChannel, GetChannels, GetChecks, GetClients, GetFound, GetHistory, GetJobs, GetMe,
+    GetAudit, GetBody, GetChannel, GetChannels, GetChecks, GetClients, GetFound, GetGroups, GetHistory, GetJobs, GetMe,
     GetMessage, GetMessages, GetNode, GetNodes, GetOverview, GetProblems, GetTopic, GetTopics,
 };
 use super::restore::{BeginRestore, FinishRestore, RestoreBegun, RestorePart, Restored};
@@ -157,6 +157,7 @@ routes! {
         Jobs, "/api/v1/jobs", NameList, GetJobs, List<Job>;
         Me, "/api/v1/me", NameList, GetMe, Me;
         Messages, "/api/v1/messages", Bodies, GetMessages, Messages;
+        Groups, "/api/v1/groups", Bodies, GetGroups, Groups;
         Message, "/api/v1/message", TopicBodies, GetMessage, MessageDetail;
         Find, "/api/v1/find", Search, GetFound, Found;
         Audit, "/api/v1/audit", AuditTrail, GetAudit, Audit;

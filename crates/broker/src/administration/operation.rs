@@ -1,8 +1,10 @@
 //! What administrators and consumers over HTTP ask of a topic's leader, and its answers.
 
 use nsquorum_api::export::{Page, PageStart};
+use nsquorum_api::v1::Groups;
 use nsquorum_api::{
-    ChangeOptions, Effect, Error, ErrorCode, Id, Message, Read, SettingValues, TopicChange, TopicSettings,
+    ChangeOptions, Effect, Error, ErrorCode, Grouping, Id, Message, Read, Selection, SettingValues, TopicChange,
+    TopicSettings,
 };
 use nsquorum_ids::{Gap, Mark, Witness};
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -17,6 +19,7 @@ pub(crate) enum Operation {
     /// Does nothing. Its answer travels behind all earlier deliveries.
     Barrier,
     Read(Read),
+    Groups(Grouping),
     /// A change that is no dry run has an id, by which a leader recognises its repetition.
     Change(TopicChange, ChangeOptions),
     Consume(ChannelName, Consumption),
@@ -50,6 +53,7 @@ pub(crate) enum Answer {
     Barrier,
     Settings(TopicSettings),
     Messages(Vec<Message>),
+    Groups(Groups),
     Effect(Box<Effect>),
     /// For each item.
     Settled(Vec<Settled>),
@@ -84,6 +88,16 @@ impl Operation {
             Self::Consume(_, Consumption::Settle { items, .. }) => items
                 .iter()
                 .any(|item| matches!(item.step, LeaseStep::End(outcome) if outcome != LeaseOutcome::Finished)),
+            _ => false,
+        }
+    }
+
+    /// A leader of the previous release would ignore the reason, and take all messages.
+    pub(crate) const fn selects_by_reason(&self) -> bool {
+        match self {
+            Self::Groups(_) => true,
+            Self::Read(Read::Messages(peek)) => peek.matching.is_some(),
+            Self::Change(change, _) => matches!(change.selection(), Some(Selection::Matching(..))),
             _ => false,
         }
     }

@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::export::{Page, PageStart};
-use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, Id, Message, Peek, Read, TopicChange, TopicSettings};
-use nsquorum_ids::{Gap, Mark, Witness};
+use nsquorum_api::v1::Groups;
+use nsquorum_api::{
+    ChangeOptions, Effect, Error, ErrorCode, Grouping, Id, Message, Peek, Read, TopicChange, TopicSettings,
+};
+use nsquorum_ids::{FeatureLevel, Gap, Mark, Witness};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Settings;
 use tokio::sync::oneshot;
@@ -74,6 +77,14 @@ impl Leaders {
     pub async fn peek(&self, topic: &TopicName, peek: Peek) -> Result<Vec<Message>, Error> {
         match self.ask(topic, Operation::Read(Read::Messages(peek))).await? {
             Answer::Messages(messages) => Ok(messages),
+            _ => Err(misunderstood()),
+        }
+    }
+
+    /// A channel's failed messages by the kinds of their last failures.
+    pub async fn groups(&self, topic: &TopicName, grouping: Grouping) -> Result<Groups, Error> {
+        match self.ask(topic, Operation::Groups(grouping)).await? {
+            Answer::Groups(groups) => Ok(groups),
             _ => Err(misunderstood()),
         }
     }
@@ -181,6 +192,13 @@ impl Leaders {
     }
 
     pub(super) async fn ask(&self, topic: &TopicName, operation: Operation) -> OperationResult {
+        if operation.selects_by_reason() && !self.cluster.has_current_level() {
+            let why = format!(
+                "groups and matches of reasons need feature level {}",
+                FeatureLevel::CURRENT
+            );
+            return Err(ErrorCode::UpgradeNotFinished.because(why));
+        }
         let outcome = if operation.has_effect() {
             "; it may still happen"
         } else {

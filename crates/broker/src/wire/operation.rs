@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use nsquorum_api::export::{ExportedMessage, Page};
 use nsquorum_api::{
-    Bound, ChangeOptions, ChannelSetUp, Death, Effect, Error, ErrorCode, FailureReason, Id, MESSAGES_MAX, Message,
-    Peek, Position, Read, Selection, SetUp, SettingValues, Timestamp, TopicChange, TopicSettings,
+    Bound, ChangeOptions, ChannelSetUp, Death, Effect, Error, ErrorCode, FailureReason, Grouping, Id, MESSAGES_MAX,
+    Message, Peek, Position, Read, Selection, SetUp, SettingValues, Timestamp, TopicChange, TopicSettings,
 };
 use nsquorum_ids::GroupId;
 use nsquorum_topic::PollId;
@@ -74,6 +74,13 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
             dedup_key: peek.dedup_key.clone().map(Into::into),
             count: peek.count,
             finds_given_up: peek.finds_given_up,
+            matching: peek.matching.clone(),
+        }),
+        Operation::Groups(grouping) => Asked::Groups(messages::Grouping {
+            channel: grouping.channel.to_string(),
+            state: grouping.state.map(|state| state.to_string()),
+            matching: grouping.matching.clone(),
+            count: grouping.count,
         }),
         Operation::Change(change, options) => Asked::Change(messages::Change {
             request: options.request,
@@ -179,14 +186,16 @@ pub(super) fn settle_from_wire(settle: messages::Settle) -> Result<Operation, Wi
 fn kind_to_wire(change: TopicChange) -> Kind {
     let selected = |selection: Selection| {
         let (id, count) = selection.id_and_count();
-        let ids = match selection {
-            Selection::Among(ids) => ids.iter().map(|id| id.0).collect(),
-            _ => Vec::new(),
+        let (ids, matching) = match selection {
+            Selection::Among(ids) => (ids.iter().map(|id| id.0).collect(), None),
+            Selection::Matching(text, _) => (Vec::new(), Some(text)),
+            Selection::All | Selection::First(_) | Selection::One(_) => (Vec::new(), None),
         };
         messages::Selection {
             id: id.map(|id| id.0),
             count,
             ids,
+            matching,
         }
     };
     match change {
@@ -223,9 +232,10 @@ fn kind_to_wire(change: TopicChange) -> Kind {
 }
 
 pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, WireError> {
-    let selection = |of: messages::Selection| match of.ids.is_empty() {
-        true => Selection::of(of.id.map(Id), of.count).map_err(|_| WireError::Value("selection")),
-        false => Ok(Selection::Among(of.ids.into_iter().map(Id).collect())),
+    let selection = |of: messages::Selection| match of.matching {
+        Some(text) => Ok(Selection::Matching(text, of.count)),
+        None if of.ids.is_empty() => Selection::of(of.id.map(Id), of.count).map_err(|_| WireError::Value("selection")),
+        None => Ok(Selection::Among(of.ids.into_iter().map(Id).collect())),
     };
     let channel = wire.channel.as_deref().map(channel_name).transpose()?;
     let change = match (wire.kind.ok_or(WireError::Missing("change"))?, channel) {
@@ -317,6 +327,16 @@ pub(super) fn peek_from_wire(peek: messages::Peek) -> Result<Peek, WireError> {
         dedup_key: peek.dedup_key.map(Into::into),
         count: peek.count.clamp(1, MESSAGES_MAX),
         finds_given_up: peek.finds_given_up,
+        matching: peek.matching,
+    })
+}
+
+pub(super) fn grouping_from_wire(grouping: messages::Grouping) -> Result<Grouping, WireError> {
+    Ok(Grouping {
+        channel: channel_name(&grouping.channel)?,
+        state: state_from_wire(grouping.state)?,
+        matching: grouping.matching,
+        count: grouping.count,
     })
 }
 
@@ -342,6 +362,7 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
             next: sifted.next.map(search_place_to_wire),
         }),
         Ok(Answer::Traced(traced)) => Reply::Traced(serde_json::to_vec(&traced).expect("it is plain data").into()),
+        Ok(Answer::Groups(groups)) => Reply::Groups(serde_json::to_vec(&groups).expect("it is plain data").into()),
         Ok(Answer::Gap(gap)) => Reply::Checked(messages::Checked {
             gap: gap.map(gap_to_wire),
         }),
@@ -396,6 +417,9 @@ pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireErro
         })),
         Reply::Traced(json) => Ok(Answer::Traced(
             serde_json::from_slice(&json).map_err(|_| WireError::Value("history"))?,
+        )),
+        Reply::Groups(json) => Ok(Answer::Groups(
+            serde_json::from_slice(&json).map_err(|_| WireError::Value("groups"))?,
         )),
         Reply::Checked(checked) => Ok(Answer::Gap(checked.gap.map(gap_from_wire))),
         Reply::Page(page) => Ok(Answer::Page(page_from_wire(page))),

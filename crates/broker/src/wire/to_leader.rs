@@ -14,7 +14,8 @@ use super::head::frame;
 use super::messages::head::Content;
 use super::messages::{self, question};
 use super::operation::{
-    change_from_wire, operation_to_wire, peek_from_wire, search_place_from_wire, settle_from_wire, trace_from_wire,
+    change_from_wire, grouping_from_wire, operation_to_wire, peek_from_wire, search_place_from_wire, settle_from_wire,
+    trace_from_wire,
 };
 use super::parts::{
     channel_name, event_from_wire, event_to_wire, mark_from_wire, mark_to_wire, newest_from_wire, newest_to_wire,
@@ -330,6 +331,7 @@ fn question_from_wire(question: messages::Question) -> Result<Question, WireErro
         )),
         question::Asked::Settings(_) => Asked::Operation(Operation::Read(Read::Settings)),
         question::Asked::Peek(peek) => Asked::Operation(Operation::Read(Read::Messages(peek_from_wire(peek)?))),
+        question::Asked::Groups(grouping) => Asked::Operation(Operation::Groups(grouping_from_wire(grouping)?)),
         question::Asked::Export(start) => Asked::Operation(Operation::Export(PageStart {
             number: start.number,
             id: start.id.map(Id),

@@ -18,7 +18,7 @@ pub(super) fn card(context: &Context<'_>, trail: Result<Audit, Failure>, all: St
         |trail| table(context, &trail.records),
     );
     let more = small("last requests about this channel") + parts::more(all, "All");
-    (!context.is_team()).then(|| Block::Card("Audit", more, vec![trail]))
+    (!context.lacks_audit_trail()).then(|| Block::Card("Audit", more, vec![trail]))
 }
 
 fn table(context: &Context<'_>, records: &[AuditRecord]) -> Block {
@@ -47,7 +47,8 @@ fn table(context: &Context<'_>, records: &[AuditRecord]) -> Block {
                 + record
                     .effect
                     .as_ref()
-                    .map(|effect| small(effect.to_string()).class("free long")),
+                    .map(|effect| small(effect.to_string()).class("free long"))
+                + (record.reason.as_ref()).map(|reason| small(format!("Reason: {reason}")).class("free narrow")),
             text(record.reason.as_deref().unwrap_or_default()).class("free"),
             outcome,
         ];

@@ -1,7 +1,7 @@
 //! One channel: how far it is, who consumes it, and what each consumer holds.
 
 use futures_util::future::join;
-use nsquorum_api::v1::{ActionKind as Kind, Channel, ChannelDetail, Failure, GetChannel, GetHistory};
+use nsquorum_api::v1::{ActionKind as Kind, Channel, ChannelDetail, ChannelState, Failure, GetChannel, GetHistory};
 use nsquorum_display::shell_word;
 
 use super::parts::{self, channel_href, count, figure, message_link, per_second, topic_href};
@@ -61,6 +61,9 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
 
     let pause = match channel.paused {
         true => action("Unpause…", Kind::UnpauseChannel),
+        false if channel.state == ChannelState::Paused => {
+            context.action("Unpause the topic…", Kind::UnpauseTopic, &[("topic", topic)])
+        }
         false => action("Pause…", Kind::PauseChannel),
     };
     let peek = href("topic", &[("topic", topic), ("tab", "messages"), ("channel", name)]);
@@ -85,7 +88,16 @@ fn progress(context: &Context<'_>, channel: &Channel) -> Block {
             ("channel", &channel.channel),
             ("id", &id.to_string()),
         ];
-        message_link(&channel.topic, id) + context.action("Cancel…", Kind::Finish, &fields).class("flat accent")
+        // The oldest may only wait behind a dead letter.
+        let remedy = match channel.parked {
+            Some(0) => context.action("Cancel…", Kind::Finish, &fields),
+            _ => link(
+                channel_href("dead", &channel.topic, &channel.channel),
+                text("Review dead letters"),
+            )
+            .class("btn"),
+        };
+        message_link(&channel.topic, id) + remedy.class("flat accent")
     });
     let none = || if channel.current { dim("none") } else { parts::unknown() };
     let finish = channel
@@ -100,7 +112,7 @@ fn progress(context: &Context<'_>, channel: &Channel) -> Block {
     });
     let facts = vec![
         ("Oldest message", oldest.unwrap_or_else(none)),
-        ("Last finish", finish.unwrap_or_else(|| dim("none seen"))),
+        ("Last finish", finish.unwrap_or_else(|| dim("not known"))),
         (
             "Last consumer",
             channel.last_consumer.as_ref().map_or_else(|| dim("none seen"), text),

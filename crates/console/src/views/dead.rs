@@ -1,15 +1,12 @@
 //! Dead letters, and the messages that are parked behind them.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
-
 use futures_util::future::{OptionFuture, join, join3};
 use nsquorum_api::v1::{
-    ActionKind as Kind, Channel, Failure, GetAudit, GetChannel, GetChannels, GetMessage, GetMessages, MessageDetail,
-    Messages, Sort,
+    ActionKind as Kind, Channel, Failure, GetAudit, GetChannel, GetChannels, GetMessage, GetMessages, Group,
+    MessageDetail, Messages, Sort,
 };
-use nsquorum_api::{Message, StateFilter};
-use nsquorum_display::{counted, number, shell_word};
+use nsquorum_api::{ErrorCode, Id, Message, StateFilter};
+use nsquorum_display::{counted, number};
 
 use super::parts::{self, channel_href, channel_name, count, message_id, row_class};
 use super::{audit, channels, message, messages};
@@ -21,7 +18,6 @@ use crate::widgets::inline::{Line, bold, code, dim, link, nav_link, pick, small,
 use crate::widgets::table::Table;
 
 const LETTERS_SHOWN: usize = 50;
-const REASONS_SHOWN: usize = 8;
 const PARKED_SHOWN: u64 = 5;
 const AUDIT_RECORDS_SHOWN: u64 = 5;
 
@@ -44,16 +40,12 @@ pub(super) fn channel_table(context: &Context<'_>, list: &[Channel]) -> Block {
             channels::state(context, channel),
             channels::dead(channel),
             count(channel.parked),
-            link(channel_href("dead", topic, name), text("Review")).class("btn wide") + redrive_all(context, channel),
+            link(channel_href("dead", topic, name), text("Review")).class("btn") + redrive_all(context, channel),
         ];
         table.row(format!("{topic}/{name}"), row_class(channel.current), cells);
     }
     let sentence = "There are no dead letters. With a limit on its attempts, a channel sets failing messages aside:";
-    Block::table_or_empty(
-        table,
-        sentence,
-        "nsquorum channel set TOPIC CHANNEL max_attempts=5 retry=10s,1m,1h",
-    )
+    Block::table_or_empty(table, sentence, "nsquorum channel set TOPIC CHANNEL max_attempts=30")
 }
 
 pub(super) async fn channel_list(context: &Context<'_>) -> Result<View, Failure> {
@@ -74,12 +66,6 @@ pub(super) async fn channel_list(context: &Context<'_>) -> Result<View, Failure>
 pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     let query = &context.query;
     let (topic, name) = (query.text("topic"), query.text("channel"));
-    let of_channel = GetMessages {
-        topic: topic.to_owned(),
-        channel: Some(name.to_owned()),
-        ..GetMessages::default()
-    };
-    let letters = letters::find(query, context.source);
     let detail = context.get(GetChannel {
         topic: topic.to_owned(),
         channel: name.to_owned(),
@@ -90,69 +76,56 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         limit: Some(AUDIT_RECORDS_SHOWN),
         ..GetAudit::default()
     });
-    let (letters, detail, trail) = join3(letters, detail, trail).await;
-    let (mut letters, channel) = (letters?, detail?.channel);
-    let reasons = reasons(context, &letters);
-    letters.messages.retain(|letter| letters::is_chosen(query, letter));
-    let tools = tools(context, &channel, letters.messages.len() as u64);
-    let ticked =
-        (!letters.messages.is_empty()).then(|| Block::Row("bar row", picked_actions(context, "ticked", "selected")));
-    letters.next = letters.messages.get(LETTERS_SHOWN).map(|next| next.id).or(letters.next);
-    letters.messages.truncate(LETTERS_SHOWN);
-    let wanted = letters
-        .messages
-        .iter()
-        .find(|letter| Some(letter.id) == query.get("id"));
-    let open = wanted.or(letters.messages.first());
-    let (whole, parked) = match open {
-        Some(letter) => fetch_open(context, letter, of_channel).await,
-        None => (None, Vec::new()),
+    let (groups, detail, trail) = join3(letters::groups(query, None, context.source), detail, trail).await;
+    let groups = match groups {
+        Err(failure) if failure.code != ErrorCode::UpgradeNotFinished => return Err(failure),
+        groups => groups,
     };
+    let channel = detail?.channel;
+    let chosen = groups.as_ref().ok().and_then(|all| letters::chosen(query, &all.groups));
+    let chosen = chosen.filter(|_| query.trimmed("match").is_none());
+    let matching = letters::matching(query, chosen);
 
     let mut list = vec![Block::Filter(vec![
         Field::hidden("topic", topic),
         Field::hidden("channel", name),
-        Field::hidden("why", query.text("why")),
+        Field::hidden("why", &chosen.map(letters::digest).unwrap_or_default()),
+        Field::text("match", "Reason has", "A part of it", query.text("match")),
         Field::text(
-            "match",
-            "Contains",
-            "Text, a key, a reason or /field=value",
-            query.text("match"),
+            "contains",
+            "Body or key has",
+            "Text, or /field=value",
+            query.text("contains"),
         ),
     ])];
-    let rows = letters.messages.iter().map(|letter| {
-        let is_open = open.is_some_and(|open| open.id == letter.id);
-        letter_rows(context, letter, is_open.then_some(&parked))
-    });
-    let command = format!(
-        "nsquorum channel set {} {} max_attempts=5 retry=10s,1m,1h",
-        shell_word(topic),
-        shell_word(name)
-    );
-    list.push(match open {
-        Some(_) => Block::Row("letters", rows.collect()),
-        None => messages::unfinished(&letters).unwrap_or_else(|| {
-            Block::empty(
-                "No dead letter fits. With a limit on its attempts, a channel sets failing messages aside:",
-                &command,
-            )
-        }),
-    });
-    list.extend(ticked);
-    list.push(messages::pager(context, &letters));
-    let mut cards = vec![Block::Group("card open", list)];
-    cards.extend(open.zip(whole).map(|(letter, whole)| match whole {
-        Ok(whole) => open_letter(context, letter, &whole),
-        Err(failure) => Block::untitled(vec![parts::failed(&failure)]),
-    }));
-
-    let layout = if open.is_some() { "mail" } else { "" };
+    if !query.text("why").is_empty() && matching.is_none() {
+        list.push(Block::Row(
+            "bar",
+            dim("That group has no dead letters any more. These are the others."),
+        ));
+    }
+    let mut tools = Line::default();
+    let mut reading = None;
+    match page(context, matching.clone()).await {
+        // The filter stays, so that a mistyped text can be mended.
+        Err(failure) if !parts::is_refusal(&failure) => list.push(parts::failed(&failure)),
+        Err(failure) => return Err(failure),
+        Ok(letters) => {
+            tools = self::tools(context, &channel, matching, &letters).await?;
+            reading = fill(context, &letters, &mut list).await;
+        }
+    }
+    let layout = if reading.is_some() { "mail" } else { "" };
+    let cards = [Block::Group("card open", list)].into_iter().chain(reading).collect();
+    let reasons = match &groups {
+        Ok(all) => reasons(context, &all.groups, chosen),
+        Err(failure) => Some(Block::Card("Reasons", Line::default(), vec![parts::failed(failure)])),
+    };
     let blocks = reasons
         .into_iter()
         .chain([Block::Group(layout, cards)])
         .chain(audit::card(context, trail, channel_href("audit", topic, name)))
         .collect();
-
     let subject = link(
         channel_href("channel", topic, name),
         text(format!("of {topic} / {name}")),
@@ -165,51 +138,100 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     })
 }
 
-/// The most frequent reasons, each a filter.
-fn reasons(context: &Context<'_>, letters: &Messages) -> Option<Block> {
-    let mut counts = BTreeMap::<Cow<'_, str>, u64>::new();
-    letters
-        .messages
-        .iter()
-        .for_each(|letter| *counts.entry(letters::why(letter)).or_default() += 1);
-    let mut counts = Vec::from_iter(counts);
-    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-    let choice = |why: &str, label: &str, count| {
-        nav_link(
-            context.query.with("why", why),
-            context.query.text("why") == why,
-            text(label).class("free") + bold(number(count)),
-        )
-        .class("reason")
+/// The page that the URL asks for, or else one that begins with the letter that it names.
+async fn page(context: &Context<'_>, matching: Option<String>) -> Result<Messages, Failure> {
+    let query = &context.query;
+    let from = |from| GetMessages {
+        from,
+        ..letters::wanted(query, matching.clone(), LETTERS_SHOWN)
     };
-    let all = letters.messages.len() as u64;
-    let shown = counts
-        .iter()
-        .take(REASONS_SHOWN)
-        .map(|(why, count)| choice(&letters::digest(why), why, *count));
-    let rest = (counts.len() > REASONS_SHOWN).then(|| small(format!("and {} more", counts.len() - REASONS_SHOWN)));
-    let is_part = letters.next.is_some() || !context.query.text("from").is_empty();
-    let note = is_part.then(|| small(format!("of the next {} from this page on", number(all))));
-    let row = Block::Row("reasons row", choice("", "All", all) + shown.collect::<Line>() + rest);
-    (all > 0).then(|| Block::Card("Reasons", note.unwrap_or_default(), vec![row]))
+    let page = context.get(from(query.get("from"))).await?;
+    let has = |page: &Messages, id| page.messages.iter().any(|letter| letter.id == id);
+    let Some(id) = query.get::<Id>("id").filter(|id| !has(&page, *id)) else {
+        return Ok(page);
+    };
+    let other = context.get(from(Some(id.to_string()))).await?;
+    Ok(if has(&other, id) { other } else { page })
 }
 
-/// The buttons at the top. Under a filter they act on the `fitting` letters, and never on all.
-fn tools(context: &Context<'_>, channel: &Channel, fitting: u64) -> Line {
-    let query = &context.query;
-    let is_filtered = !(query.text("match").is_empty() && query.text("why").is_empty());
-    if is_filtered && fitting == 0 {
-        return Line::default();
+/// Adds the letters to their card. Returns the card of the open one.
+async fn fill(context: &Context<'_>, letters: &Messages, list: &mut Vec<Block>) -> Option<Block> {
+    let named = context.query.get::<Id>("id");
+    let wanted = letters.messages.iter().find(|letter| Some(letter.id) == named);
+    if let Some(id) = named.filter(|_| wanted.is_none()) {
+        let name = parts::message_link(context.query.text("topic"), id);
+        list.push(Block::Row(
+            "bar row",
+            name + dim("is not among these dead letters any more."),
+        ));
     }
-    if is_filtered {
-        return picked_actions(context, "filter", &format!("the {} found", number(fitting)));
+    let Some(open) = wanted.or(letters.messages.first()) else {
+        list.push(messages::unfinished(letters).unwrap_or_else(|| Block::Row("bar", dim("No dead letter fits."))));
+        list.push(messages::pager(context, letters));
+        return None;
+    };
+    let (whole, parked) = fetch_open(context, open).await;
+    let rows = letters.messages.iter();
+    let rows = rows.map(|letter| letter_rows(context, letter, (letter.id == open.id).then_some(&parked)));
+    list.push(Block::Row("letters", rows.collect()));
+    list.push(Block::Row("bar row", picked_actions(context, "ticked", "selected")));
+    list.push(messages::pager(context, letters));
+    Some(match whole {
+        Ok(whole) => open_letter(context, open, &whole),
+        Err(failure) => Block::untitled(vec![parts::failed(&failure)]),
+    })
+}
+
+/// All groups, each a filter.
+fn reasons(context: &Context<'_>, groups: &[Group], chosen: Option<&Group>) -> Option<Block> {
+    let query = &context.query;
+    let choice = |why: &str, is_chosen, label: &str, count| {
+        let target = [
+            ("topic", query.text("topic")),
+            ("channel", query.text("channel")),
+            ("why", why),
+        ];
+        let content = text(label).class("free") + bold(number(count));
+        nav_link(href("dead", &target), is_chosen, content).class("reason")
+    };
+    let is_unfiltered = chosen.is_none() && query.trimmed("match").is_none();
+    let all = choice("", is_unfiltered, "All", groups.iter().map(|group| group.count).sum());
+    let each = groups.iter();
+    let each = each.map(|group| {
+        choice(
+            &letters::digest(group),
+            chosen == Some(group),
+            group.label(),
+            group.count,
+        )
+    });
+    let row = Block::Row("reasons row", all + each.collect::<Line>());
+    (!groups.is_empty()).then(|| Block::Card("Reasons", Line::default(), vec![row]))
+}
+
+/// The buttons at the top. Under a filter they act on its letters of all pages, and never on others.
+async fn tools(
+    context: &Context<'_>,
+    channel: &Channel,
+    matching: Option<String>,
+    letters: &Messages,
+) -> Result<Line, Failure> {
+    if context.query.trimmed("contains").is_some() {
+        let actions = (!letters.messages.is_empty()).then(|| picked_actions(context, "filter", "those found"));
+        return Ok(actions.unwrap_or_default());
+    }
+    if matching.is_some() {
+        let found = letters::groups(&context.query, matching, context.source).await?;
+        let count: u64 = found.groups.iter().map(|group| group.count).sum();
+        let actions = (count > 0).then(|| picked_actions(context, "filter", &format!("the {} found", number(count))));
+        return Ok(found.blind_spot().map(small).unwrap_or_default() + actions);
     }
     let discard = channel.dead.filter(|dead| *dead > 0).map(|dead| {
         let fields = [("topic", channel.topic.as_str()), ("channel", &channel.channel)];
         let label = format!("Discard all {}…", number(dead));
         context.action(&label, Kind::Discard, &fields).class("bad")
     });
-    discard.unwrap_or_default() + redrive_all(context, channel)
+    Ok(discard.unwrap_or_default() + redrive_all(context, channel))
 }
 
 /// `pick` tells the dialog whether they are for the ticked letters, or for those of the filter.
@@ -235,28 +257,27 @@ fn lead(channel: &Channel) -> Line {
 }
 
 /// The whole of a letter, and the first messages that are parked behind it.
-async fn fetch_open(
-    context: &Context<'_>,
-    letter: &Message,
-    of_channel: GetMessages,
-) -> (Option<Result<MessageDetail, Failure>>, Vec<Message>) {
+async fn fetch_open(context: &Context<'_>, letter: &Message) -> (Result<MessageDetail, Failure>, Vec<Message>) {
+    let topic = context.query.text("topic");
     let whole = context.get(GetMessage {
-        topic: of_channel.topic.clone(),
+        topic: topic.to_owned(),
         id: Some(letter.id),
         ..GetMessage::default()
     });
     let parked = (letter.parked > Some(0)).then(|| {
         context.get(GetMessages {
+            topic: topic.to_owned(),
+            channel: context.query.get("channel"),
             state: Some(StateFilter::Waiting),
             from: Some(letter.id.to_string()),
             order_key: letter.order_key.clone(),
             limit: Some(PARKED_SHOWN),
-            ..of_channel
+            ..GetMessages::default()
         })
     });
     let (whole, parked) = join(whole, OptionFuture::from(parked)).await;
     (
-        Some(whole),
+        whole,
         parked
             .and_then(Result::ok)
             .map(|list| list.messages)

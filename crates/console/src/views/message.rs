@@ -8,7 +8,7 @@ use nsquorum_display::{Body, BodyForm, TokenKind, bytes, counted};
 
 use super::history;
 use super::parts::{self, channel_href, message_id, topic_href};
-use crate::context::Context;
+use crate::context::{Context, href};
 use crate::letters::cause;
 use crate::widgets::block::{Block, View};
 use crate::widgets::inline::{Line, bold, code, copy, dim, joined, link, small, styled, tag, text, wrapped};
@@ -93,6 +93,11 @@ fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabout
         _ if can_be_redriven => action("Redrive…", Kind::Redrive) + action("Discard…", Kind::Discard).class("bad"),
         Some(State::Deferred) if place.attempts > Some(0) => {
             action("Retry now…", Kind::Retry) + action("Cancel…", Kind::Finish)
+        }
+        Some(State::Waiting) if let Some(first) = place.behind => {
+            let page = href("message", &[("topic", &detail.topic), ("id", &first.to_string())]);
+            link(page, text("Open what it waits for")).class("btn")
+                + action("Cancel this one…", Kind::Finish).class("flat")
         }
         Some(State::Waiting | State::Deferred) => action("Cancel…", Kind::Finish),
         _ => Line::default(),

@@ -58,17 +58,17 @@ fn channel_options(detail: &TopicDetail) -> impl Iterator<Item = (String, String
 
 pub(super) async fn tab(context: &Context<'_>, detail: &TopicDetail) -> Result<Block, Failure> {
     let (query, topic) = (&context.query, &detail.topic.topic);
-    let (channel, matching): (Option<String>, Option<String>) = (query.get("channel"), query.get("match"));
-    let is_newest = query.text("follow") == "true" || (channel.is_none() && matching.is_none());
-    let searched = matching
+    let (channel, state, contains) = (query.get("channel"), query.get("state"), query.trimmed("contains"));
+    let is_newest = query.text("follow") == "true" || (channel.is_none() && contains.is_none());
+    let searched = contains
         .clone()
-        .filter(|_| channel.is_none() && !is_newest && query.text("from").is_empty());
+        .filter(|_| channel.is_none() && state.is_none() && !is_newest && query.text("from").is_empty());
     let list = context.get(GetMessages {
         topic: topic.clone(),
-        state: query.get("state").filter(|_| channel.is_some()),
+        state,
         from: query.get("from").or_else(|| is_newest.then(|| "end".to_owned())),
         channel,
-        matching,
+        contains,
         ..GetMessages::default()
     });
     let channels = [(String::new(), "any".to_owned())]
@@ -78,7 +78,7 @@ pub(super) async fn tab(context: &Context<'_>, detail: &TopicDetail) -> Result<B
     let mut blocks = vec![Block::Filter(vec![
         Field::hidden("topic", topic),
         Field::hidden("tab", "messages"),
-        Field::text("match", "Contains", "Text, or /field=value", query.text("match")),
+        Field::text("contains", "Contains", "Text, or /field=value", query.text("contains")),
         Field::text("from", "From", "begin, an id, a date or 1h", query.text("from")),
         Field::select("channel", "Unfinished on", query.text("channel"), channels.collect()),
         Field::select("state", "State there", query.text("state"), states),

@@ -14,7 +14,7 @@ use super::hosts;
 use super::parts::{self, as_of, count, known, seconds, sentence, topic_href, unknown};
 use crate::context::{Context, href};
 use crate::widgets::block::{Block, View};
-use crate::widgets::inline::{Line, bold, dim, link, meter, prose, small, styled, tag, text, wrapped};
+use crate::widgets::inline::{Line, bold, code, dim, link, meter, prose, small, styled, tag, text, wrapped};
 use crate::widgets::table::Table;
 
 const LARGEST_TOPICS_SHOWN: u64 = 5;
@@ -33,8 +33,13 @@ pub(super) fn last_backup(context: &Context<'_>) -> Line {
     )
 }
 
+/// Than the cluster's pins.
+fn is_weaker(node: &Node) -> bool {
+    node.unfit_to_lead.as_deref() == Some("weaker")
+}
+
 fn title(node: &Node) -> Line {
-    let is_well = node.state == NodeState::Up && health_trouble(&node.health).is_none();
+    let is_well = node.state == NodeState::Up && health_trouble(&node.health).is_none() && !is_weaker(node);
     styled("dot", "").class(if is_well { "ok" } else { "bad" }) + bold(&node.node.name)
 }
 
@@ -54,6 +59,7 @@ fn trouble(context: &Context<'_>, node: &Node) -> Option<Line> {
         NodeState::Down => tag("bad", format!("Down{since}")),
         NodeState::Silent => tag("bad", format!("Silent{since}")),
         NodeState::NotReached => tag("bad", "Not reached"),
+        NodeState::Up if is_weaker(node) => tag("bad", "Does not serve"),
         NodeState::Up if node.leaving => tag("warn", "Leaving"),
         NodeState::Up if node.draining => tag("warn", "Draining"),
         NodeState::Up => return None,
@@ -193,7 +199,7 @@ fn jobs(jobs: &[Job]) -> Block {
     }
     Block::table_or_empty(
         table,
-        "No replica is being copied, and no node drained. To drain a node:",
+        "No job is running. This one would move all topics off a node:",
         "nsquorum node drain NODE",
     )
 }
@@ -284,6 +290,18 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
             vec![findings],
         ),
     ];
+    let pins = context.overview.pins.iter();
+    let pins: Line = pins
+        .map(|(flag, value)| code(format!("{flag}={value}")).class("free"))
+        .collect();
+    if !pins.is_empty() {
+        let meaning = small("a node with weaker ones does not serve");
+        blocks.push(Block::Card(
+            "Pinned settings",
+            meaning,
+            vec![Block::Row("bar row", pins)],
+        ));
+    }
     if let Some(hosts) = hosts::card(context).await {
         blocks.insert(1, hosts);
     }

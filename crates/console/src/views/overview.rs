@@ -9,7 +9,7 @@ use super::{channels, nodes};
 use crate::context::{Context, href};
 use crate::widgets::block::{Block, View};
 use crate::widgets::chart::Unit;
-use crate::widgets::inline::{prose, small, text};
+use crate::widgets::inline::{Line, prose, small, text};
 
 const PROBLEMS_SHOWN: usize = 5;
 const CHANNELS_SHOWN: u64 = 10;
@@ -73,6 +73,9 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     );
     let beside = small(note).class("wide") + more(href("channels", &[]), "All channels");
     blocks.push(Block::Card("Channels", beside, vec![table]));
+    if let Some(notes) = parts::problems(context, &overview.notes, None) {
+        blocks.push(Block::Card("Advice", Line::default(), vec![notes]));
+    }
     Ok(View {
         heading: text(&overview.verdict),
         tools: context.range_choice(),

@@ -50,9 +50,11 @@ pub(super) fn hits(context: &Context<'_>, q: &str, found: &Found) -> Block {
             "Looked at {scanned} so far, and there may be more. The search is {progress}."
         )),
         None if found.complete && had_hits.is_empty() => {
-            dim("No message was found. The spelling must be exact.") + small(format!("Searched everything: {scanned}."))
+            dim("No message was found. The spelling must be exact.")
+                + small(format!("Searched all that is stored: {scanned}."))
+                + small(format!("But {}.", Found::REACH)).class("warn")
         }
-        None if found.complete => small(format!("Searched everything: {scanned}.")),
+        None if found.complete => small(format!("Searched all that is stored: {scanned}.")),
         None => small(format!("Looked at {scanned}.")),
     };
     status = status

@@ -29,6 +29,7 @@ fn phrase(verb: &str) -> Option<&'static str> {
         "disconnect" => "Disconnect a client",
         "backup" => "Back up a node",
         "messages" => "List messages of {}",
+        "groups" => "Count the failures of {}",
         "export" => "Export messages of {}",
         "message" => "Read a message of {}",
         "body" => "Download a body of {}",
@@ -75,6 +76,7 @@ pub(super) fn sentence(record: &AuditRecord) -> String {
     for name in [
         "q",
         "match",
+        "contains",
         "id",
         "key",
         "dedup_key",

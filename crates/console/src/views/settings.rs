@@ -49,7 +49,7 @@ pub(super) fn tab(context: &Context<'_>, detail: &TopicDetail) -> Vec<Block> {
     let change = context.action("Change…", ActionKind::ConfigureTopic, &[("topic", topic)]);
     let mut channels = Table::new(
         "Settings of channels",
-        "Channel|Attempts|Order|~Retry|~Rate|~In flight|>Actions",
+        "Channel|Attempts|Order|Fair|~Retry|~Rate|~In flight|>Actions",
     );
     for (channel, settings) in &detail.channel_settings {
         let shown = |name| code(value(settings, name).unwrap_or("off"));
@@ -65,6 +65,7 @@ pub(super) fn tab(context: &Context<'_>, detail: &TopicDetail) -> Vec<Block> {
                 bold(channel),
                 shown("max_attempts"),
                 shown("order"),
+                shown("fair"),
                 shown("retry"),
                 shown("rate"),
                 shown("max_in_flight"),

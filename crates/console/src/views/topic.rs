@@ -37,7 +37,12 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         "dead" => blocks.push(Block::untitled(vec![dead::channel_table(context, &detail.channels)])),
         "publish" => blocks.push(publish(context, &detail)),
         "settings" => blocks.extend(settings::tab(context, &detail)),
-        "audit" => blocks.push(Block::untitled(audit::list(context).await?)),
+        "audit" => {
+            let listed = audit::list(context).await;
+            blocks.push(Block::untitled(
+                listed.unwrap_or_else(|failure| vec![parts::failed(&failure)]),
+            ));
+        }
         _ => {
             blocks.extend(parts::problems(context, &detail.problems, None));
             blocks.extend(history.as_ref().map(parts::charts));

@@ -17,6 +17,7 @@ pub(crate) struct Field {
     name: String,
     label: String,
     hint: String,
+    meaning: &'static str,
     value: String,
 }
 
@@ -27,6 +28,7 @@ impl Field {
             name: name.to_owned(),
             label: label.to_owned(),
             hint: hint.to_owned(),
+            meaning: "",
             value: value.to_owned(),
         }
     }
@@ -51,6 +53,10 @@ impl Field {
             input: Input::Select(options),
             ..Self::text(name, label, "", value)
         }
+    }
+
+    pub(crate) fn explained(self, meaning: &'static str) -> Self {
+        Self { meaning, ..self }
     }
 
     pub(crate) fn name(&self) -> &str {

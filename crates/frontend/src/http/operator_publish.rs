@@ -2,7 +2,7 @@
 //! preview.
 
 use nsquorum_admin::{nsqd_refusal, query, refusal, topic_argument};
-use nsquorum_http::{Reply, Request};
+use nsquorum_http::{HttpError, Reply, Request};
 use nsquorum_protocol::GivenKeys;
 use nsquorum_topic::MessageKeys;
 
@@ -19,7 +19,20 @@ impl HttpFrontend {
         {
             return nsqd_refusal(&error);
         }
-        self.publish_one(request).await
+        self.publish_one(request)
+            .await
+            .or_else(|error| self.explain_size(error))
+    }
+
+    /// nsqd's code does not name the limit.
+    fn explain_size(&self, error: HttpError) -> HttpResult {
+        if error.code != "MSG_TOO_BIG" {
+            return Err(error);
+        }
+        let limit = self.config.limits.max_msg_size;
+        let detail = format!("the body has more than the {limit} bytes of --max-msg-size");
+        let body = serde_json::json!({"message": error.code, "detail": detail});
+        Ok(Reply::Refusal(error.status, body.to_string().into_bytes()))
     }
 
     pub(super) async fn preview_keys(&self, request: &mut Request) -> HttpResult {
@@ -37,7 +50,10 @@ impl HttpFrontend {
             Ok(settings) => settings,
             Err(error) => return nsqd_refusal(&error),
         };
-        let body = self.one_body(request).await?;
+        let body = match self.one_body(request).await {
+            Ok(body) => body,
+            Err(error) => return self.explain_size(error),
+        };
         let extract = move || settings.keys_of(&body.bytes, &given);
         match self.broker.environment().run_blocking(extract).await {
             Ok(MessageKeys {

@@ -288,7 +288,8 @@ fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed
         state => oldest.filter(|_| known.is_late(figures)).map(|since| {
             let text = format!("{topic} / {channel} is {} late", time(since));
             let advice = match (state, row.done_in_seconds) {
-                (ChannelState::Paused, _) => "It is paused; unpause it.".to_owned(),
+                (ChannelState::Paused, _) if figures.paused => "It is paused; unpause it.".to_owned(),
+                (ChannelState::Paused, _) => format!("Its topic is paused: `nsquorum topic unpause {topic}`."),
                 (ChannelState::NoConsumer, _) => "Start a consumer.".to_owned(),
                 _ if judged_by(figures) == figures.oldest_failed => {
                     return warning(Code::Late, names, Some(since), text, failed);

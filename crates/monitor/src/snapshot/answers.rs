@@ -1,5 +1,7 @@
 //! The answers of the API that follow from a snapshot alone.
 
+use std::collections::BTreeMap;
+
 use nsquorum_api::v1::{
     Channel, GetChannels, GetProblems, GetTopics, Job, JobKind, List, Node, NodeState, Origin, Overview, Replica,
     ReplicaRole, Sort, Topic, Totals,
@@ -43,6 +45,12 @@ impl Snapshot {
         self.sources.table.last_restore_point
     }
 
+    /// The pinned settings, by their flags without dashes.
+    pub fn pinned_values(&self) -> BTreeMap<String, String> {
+        let pins = self.pins().pinned().iter();
+        pins.map(|(flag, pin)| (flag.clone(), pin.value.clone())).collect()
+    }
+
     /// Whether all is well.
     pub fn overview(&self) -> Overview {
         let Headline { verdict, advice } = self.headline();
@@ -70,6 +78,13 @@ impl Snapshot {
             advice,
             problems: self.problems.iter().take(OVERVIEW_PROBLEMS_MAX).cloned().collect(),
             problem_count: self.problems.len() as u64,
+            notes: self.advice.iter().take(OVERVIEW_PROBLEMS_MAX).cloned().collect(),
+            drill: self.settings().is_drill,
+            pins: if self.is_narrowed {
+                BTreeMap::new()
+            } else {
+                self.pinned_values()
+            },
             totals: totals.clone(),
             nodes: nodes.clone(),
             last_backup: self.last_backup(),

@@ -5,7 +5,7 @@ use nsquorum_api::{Problem, ProblemCode, Severity};
 use nsquorum_display::counted;
 
 use super::Snapshot;
-use crate::problems::listed;
+use crate::problems::{drill, listed};
 
 pub(super) struct Headline {
     pub(super) verdict: String,
@@ -36,6 +36,10 @@ impl Snapshot {
         if problem.severity == Severity::Unavailable {
             if !down.is_empty() {
                 advice += &format!(" Nodes that are down: {}.", listed(&down));
+            }
+            let has_no_majority = 2 * down.len() >= self.nodes.len();
+            if has_no_majority && self.topics.iter().all(|topic| topic.leader.is_none()) {
+                return headline("all publishes and deliveries fail", &advice);
             }
             return headline("some publishes or deliveries fail", &advice);
         }
@@ -68,6 +72,9 @@ impl Snapshot {
                 "this node forwards its messages to a cluster",
                 "Its OK means one disk until the cluster has the message.",
             );
+        }
+        if self.settings().is_drill {
+            return headline("this cluster is a drill", &drill().advice);
         }
         let count = self.problems.len() as u64;
         if count == 0 {

@@ -85,7 +85,7 @@ pub(super) async fn id_of(typed: &str, among: Among<'_>, nodes: &Nodes) -> anyho
         topic: among.topic.to_string(),
         channel: Some(among.channel.to_string()),
         state: among.state,
-        matching: Some(typed.to_owned()),
+        contains: Some(typed.to_owned()),
         ..GetMessages::default()
     };
     matches.add_all(query, |_| true, nodes).await?;
@@ -115,7 +115,7 @@ pub(super) async fn refuse_released(typed: &str, id: Id, topic: &TopicName, node
     };
     let query = GetMessages {
         topic: topic.to_string(),
-        matching: Some(typed.trim().to_owned()),
+        contains: Some(typed.trim().to_owned()),
         ..GetMessages::default()
     };
     released

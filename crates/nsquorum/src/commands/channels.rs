@@ -9,10 +9,10 @@ use nsquorum_node::process::complaint::complain;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::by_key::{Among, id_of, refuse_released};
-use super::by_match::{self, ChangeByMatch};
+use super::by_text::ChangeByText;
 use super::changing::{Changing, on_channel, on_ids};
 use super::keys::{check_release, release_afterwards};
-use super::listing::Match;
+use super::listing::TextFlags;
 use super::output::Common;
 use super::reaching::{PAGE_ROWS, code_of, parse};
 use super::reading::ask;
@@ -113,7 +113,7 @@ enum ChannelCommand {
         with_withdrawn: bool,
     },
     /// Make waiting retries due now. They keep their attempts, and deferred publishes stay as they are.
-    #[command(group(ArgGroup::new("retried").required(true).args(["id", "key", "matching", "all"])))]
+    #[command(group(ArgGroup::new("retried").required(true).args(["id", "key", "matching", "contains", "all"])))]
     Retry {
         #[command(flatten)]
         named: Named,
@@ -123,9 +123,8 @@ enum ChannelCommand {
         /// The message with this dedup key, or with this whole part of one.
         #[arg(long)]
         key: Option<String>,
-        #[arg(long = "match", value_name = "TEXT", help = Match::HELP, value_parser = Match::parse)]
-        #[arg(conflicts_with_all = by_match::EXCLUDED)]
-        matching: Option<Match>,
+        #[command(flatten)]
+        text: TextFlags,
         /// All of them.
         #[arg(long)]
         all: bool,
@@ -192,12 +191,8 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
             .await
         }
         ChannelCommand::Retry {
-            named,
-            id,
-            key,
-            matching,
-            ..
-        } => retry(&named, id, key.as_deref(), matching).await,
+            named, id, key, text, ..
+        } => retry(&named, id, key.as_deref(), text).await,
         ChannelCommand::Finish {
             named,
             id,
@@ -272,17 +267,15 @@ async fn telling_if_new(named: &Named, change: impl Future<Output = anyhow::Resu
     Ok(())
 }
 
-async fn retry(named: &Named, mut ids: Vec<Id>, key: Option<&str>, matching: Option<Match>) -> anyhow::Result<()> {
+async fn retry(named: &Named, mut ids: Vec<Id>, key: Option<&str>, text: TextFlags) -> anyhow::Result<()> {
     let action = on_channel(ActionKind::Retry, &named.topic, &named.channel);
     let words = |count| format!("{} due now", counted(count, "message"));
-    if let Some(matching) = matching {
-        let change = ChangeByMatch {
-            topic: &named.topic,
-            channel: &named.channel,
-            changing: &named.changing,
+    if text.are_given() {
+        let change = ChangeByText {
+            named,
             action,
             state: StateFilter::Deferred,
-            matching,
+            text,
             count: None,
         };
         return change.run(words).await;

@@ -7,11 +7,11 @@ use nsquorum_api::{ErrorCode, Id, Peek, Position, StateFilter};
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::by_key::{Among, id_of};
-use super::by_match::{self, ChangeByMatch};
+use super::by_text::ChangeByText;
 use super::changing::{on_channel, on_ids};
 use super::channels::Named;
 use super::keys::{check_release, release_afterwards};
-use super::listing::{Match, NO_LIMIT, Wanted, next_page};
+use super::listing::{NO_LIMIT, TextFlags, Wanted, next_page};
 use super::output::Common;
 use super::peek::{self, Form};
 use super::reaching::code_of;
@@ -49,9 +49,9 @@ enum DeadCommand {
         #[arg(long, short = 'n', value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
         #[arg(default_value_t = 100, default_value_if("groups", "true", NO_LIMIT))]
         count: u64,
-        #[arg(long = "match", value_name = "TEXT", help = Match::HELP, value_parser = Match::parse)]
-        matching: Option<Match>,
-        #[arg(long, help = groups::HELP)]
+        #[command(flatten)]
+        text: TextFlags,
+        #[arg(long, help = groups::HELP, conflicts_with = "contains")]
         groups: bool,
         /// Go on although the audit trail cannot be written. That needs the right to change things.
         #[arg(long)]
@@ -73,28 +73,29 @@ enum DeadCommand {
         #[command(flatten)]
         named: Named,
         /// Only this one. Give it several times for a selection.
-        #[arg(long, conflicts_with = "count", value_parser = Id::typed)]
+        #[arg(long, conflicts_with_all = ["count", "text"], value_parser = Id::typed)]
         id: Vec<Id>,
         #[command(flatten)]
         chosen: Chosen,
     },
     /// Finish dead letters without delivering them. Only `channel seek --with-withdrawn` can undo that.
     #[command(group(
-        ArgGroup::new("discarded").required(true).multiple(true).args(["id", "key", "matching", "count", "all"])
+        ArgGroup::new("discarded").required(true).multiple(true)
+            .args(["id", "key", "matching", "contains", "count", "all"])
     ))]
     Discard {
         #[command(flatten)]
         named: Named,
         /// Only this one. Give it several times for a selection.
-        #[arg(long, conflicts_with = "count")]
+        #[arg(long, conflicts_with_all = ["count", "text"])]
         id: Vec<Id>,
         #[command(flatten)]
         chosen: Chosen,
         /// All of them.
-        #[arg(long, conflicts_with_all = ["id", "key", "matching", "count"])]
+        #[arg(long, conflicts_with_all = ["id", "key", "text", "count"])]
         all: bool,
         /// Then release their dedup keys, so that mended messages can be published.
-        #[arg(long, conflicts_with_all = ["matching", "count", "all"])]
+        #[arg(long, conflicts_with_all = ["text", "count", "all"])]
         release_key: bool,
     },
 }
@@ -103,11 +104,10 @@ enum DeadCommand {
 #[derive(Debug, Args)]
 struct Chosen {
     /// The message with this dedup key, or with this whole part of one.
-    #[arg(long, conflicts_with_all = ["id", "count"])]
+    #[arg(long, conflicts_with_all = ["id", "count", "text"])]
     key: Option<String>,
-    #[arg(long = "match", value_name = "TEXT", help = Match::HELP, value_parser = Match::parse)]
-    #[arg(conflicts_with_all = by_match::EXCLUDED)]
-    matching: Option<Match>,
+    #[command(flatten)]
+    text: TextFlags,
     /// Only the oldest so many.
     #[arg(long, short = 'n', value_name = "COUNT")]
     count: Option<u64>,
@@ -129,15 +129,18 @@ pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
         DeadCommand::List {
             shown,
             count,
-            matching,
+            text,
             groups,
             unaudited,
         } => {
             let wanted = Wanted {
                 topic: shown.topic.clone(),
-                peek: listed(&shown, given_up, count),
+                peek: Peek {
+                    matching: text.matching,
+                    ..listed(&shown, given_up, count)
+                },
                 until: Position::End,
-                matching,
+                contains: text.contains,
                 unaudited,
             };
             if groups {
@@ -200,14 +203,12 @@ async fn carry_out(change: Change, given_up: bool) -> anyhow::Result<()> {
         given_up,
         ..on_channel(kind, &named.topic, &named.channel)
     };
-    if let Some(matching) = chosen.matching {
-        let change = ChangeByMatch {
-            topic: &named.topic,
-            channel: &named.channel,
-            changing: &named.changing,
+    if chosen.text.are_given() {
+        let change = ChangeByText {
+            named: &named,
             action: on_all,
             state,
-            matching,
+            text: chosen.text,
             count: chosen.count,
         };
         return change.run(words).await;

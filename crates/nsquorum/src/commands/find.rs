@@ -94,9 +94,7 @@ pub(crate) async fn run(args: FindArgs) -> anyhow::Result<Exit> {
 /// How far back a search of this topic, or of all, has looked.
 async fn reach(topic: Option<&TopicName>, nodes: &Nodes) -> anyhow::Result<String> {
     let Some(topic) = topic else {
-        return Ok(
-            "finished messages are found only while their topics keep them; `find TOPIC TEXT` says since when".into(),
-        );
+        return Ok(format!("{}; `find TOPIC TEXT` says since when", Found::REACH));
     };
     let settings = settings_of(nodes, topic).await?;
     let Some(oldest) = settings.oldest_kept_id else {

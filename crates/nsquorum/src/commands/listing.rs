@@ -1,8 +1,9 @@
-//! A walk through a topic's messages, a page at a time. `peek`, `dead` and the changes by `--match` share it.
+//! A walk through a topic's messages, a page at a time. `peek`, `dead` and the changes by `--contains` share it.
 
+use clap::Args;
 use indicatif::ProgressBar;
-use nsquorum_api::{Id, MESSAGES_MAX, Message, Peek, Position, Read};
-use nsquorum_display::{counted, kind_of_reason, number, visible};
+use nsquorum_api::{Id, MESSAGES_MAX, Message, Peek, Position, Read, Timestamp, checked_match};
+use nsquorum_display::counted;
 use nsquorum_keys::SearchText;
 use nsquorum_node::process::complaint::complain;
 use nsquorum_protocol::TopicName;
@@ -13,35 +14,33 @@ use super::reaching::{Nodes, parse};
 /// `u64::MAX` as the text of a default for `--count`.
 pub(super) const NO_LIMIT: &str = "18446744073709551615";
 
-/// The text of `--match`.
-#[derive(Clone, Debug)]
-pub(super) struct Match {
-    typed: String,
-    text: Box<SearchText>,
+/// The flags that select messages by a text.
+#[derive(Clone, Debug, Args)]
+#[group(id = "text", multiple = false)]
+pub(super) struct TextFlags {
+    /// Only messages whose last failure has this text in its reason. reason=TEXT selects one line of --groups.
+    #[arg(long = "match", value_name = "TEXT", value_parser = reason_text)]
+    pub(super) matching: Option<String>,
+    /// Only messages with this text in their body, keys or headers. /pointer=value matches a field of JSON.
+    #[arg(long, value_name = "TEXT", value_parser = content_text)]
+    pub(super) contains: Option<Box<SearchText>>,
 }
 
-impl Match {
-    pub(super) const HELP: &str = "Only messages with this text in their body, keys, headers or reason. \
-                                   /pointer=value matches a field of JSON, and reason=TEXT one line of --groups";
-
-    pub(super) fn parse(typed: &str) -> Result<Self, &'static str> {
-        if typed.trim().is_empty() {
-            return Err("it is blank, and would match everything");
-        }
-        Ok(Self {
-            typed: typed.to_owned(),
-            text: Box::new(SearchText::new(typed)),
-        })
+impl TextFlags {
+    pub(super) const fn are_given(&self) -> bool {
+        self.matching.is_some() || self.contains.is_some()
     }
+}
 
-    fn fits(&self, message: &Message) -> bool {
-        let group = self.typed.strip_prefix("reason=").unwrap_or(&self.typed);
-        let is_of_group = message.failure.as_ref().is_some_and(|failure| {
-            let kind = kind_of_reason(&failure.reason);
-            kind == group || visible(&kind) == group
-        });
-        is_of_group || message.matches(&self.text)
+fn reason_text(typed: &str) -> Result<String, String> {
+    checked_match(typed).map_err(|error| error.detail)
+}
+
+fn content_text(typed: &str) -> Result<Box<SearchText>, &'static str> {
+    if typed.trim().is_empty() {
+        return Err("it is blank, and would match everything");
     }
+    Ok(Box::new(SearchText::new(typed)))
 }
 
 /// The next messages that are wanted, as many as one answer holds. Moves `wanted` on behind them.
@@ -73,23 +72,46 @@ pub(super) struct Wanted {
     pub(super) topic: TopicName,
     /// Its count is that of the matches, and may exceed a page.
     pub(super) peek: Peek,
-    /// It ends before the message at which this place would begin.
+    /// An id ends it. A time does not: timestamps come from many clocks, so earlier ones may follow.
     pub(super) until: Position,
-    pub(super) matching: Option<Match>,
+    pub(super) contains: Option<Box<SearchText>>,
     pub(super) unaudited: bool,
+}
+
+/// The borders of a listing that are times. Each message is in the period of its own timestamp.
+#[derive(Clone, Copy)]
+pub(super) struct Period {
+    from: Option<Timestamp>,
+    until: Option<Timestamp>,
+}
+
+impl Period {
+    pub(super) fn of(wanted: &Wanted) -> Self {
+        let [from, until] = [wanted.peek.from, wanted.until].map(|place| match place {
+            Position::Time(time) => Some(time),
+            Position::Begin | Position::End | Position::Id(_) => None,
+        });
+        Self { from, until }
+    }
+
+    pub(super) fn has(self, message: &Message) -> bool {
+        self.from.is_none_or(|from| message.timestamp >= from) && !self.ends_before(message)
+    }
+
+    pub(super) fn ends_before(self, message: &Message) -> bool {
+        self.until.is_some_and(|until| message.timestamp >= until)
+    }
 }
 
 /// Shows its progress on a terminal, and holds one page.
 pub(super) struct Listing<'a> {
     nodes: &'a Nodes,
     wanted: Wanted,
+    period: Period,
     has_ended: bool,
     /// The last page had more matches than the count allows.
     has_surplus: bool,
-    /// The first message from `until` on, once it was met.
-    beyond: Option<Id>,
     scanned: u64,
-    without_reason: u64,
     /// Messages that do not match as far as their bodies were shown.
     cut_bodies: u64,
     bar: ProgressBar,
@@ -99,12 +121,11 @@ impl<'a> Listing<'a> {
     pub(super) fn new(nodes: &'a Nodes, wanted: Wanted) -> Self {
         Self {
             nodes,
+            period: Period::of(&wanted),
             wanted,
             has_ended: false,
             has_surplus: false,
-            beyond: None,
             scanned: 0,
-            without_reason: 0,
             cut_bodies: 0,
             bar: ProgressBar::new_spinner(),
         }
@@ -112,31 +133,38 @@ impl<'a> Listing<'a> {
 
     /// The wanted messages of the next page, which may be none. `None` at the end.
     pub(super) async fn next(&mut self) -> anyhow::Result<Option<Vec<Message>>> {
+        if self.wanted.peek.count == 0 {
+            self.bar.finish_and_clear();
+            return Ok(None);
+        }
+        Ok(self.next_scanned().await?.map(|page| self.chosen(page)))
+    }
+
+    /// The next page before anything is [chosen](Self::chosen) from it, also when the count is reached.
+    pub(super) async fn next_scanned(&mut self) -> anyhow::Result<Option<Vec<Message>>> {
         let wanted = &mut self.wanted;
-        if self.has_ended || wanted.peek.count == 0 {
+        if self.has_ended {
             self.bar.finish_and_clear();
             return Ok(None);
         }
         let mut asked = wanted.peek.clone();
-        if wanted.matching.is_some() {
+        if wanted.contains.is_some() || self.period.until.is_some() || asked.count == 0 {
             asked.count = MESSAGES_MAX;
         }
         let mut page = next_page(self.nodes, &wanted.topic, &mut asked, wanted.unaudited).await?;
         wanted.peek.from = asked.from;
         self.has_ended = page.is_empty() || asked.id.is_some() || asked.dedup_key.is_some();
         if let Some(place) = page.iter().position(|message| has_reached(message, wanted.until)) {
-            self.beyond = Some(page[place].id);
             self.has_ended = true;
             page.truncate(place);
         }
         self.note_scanned(&page);
-        Ok(Some(self.chosen(page)))
+        Ok(Some(page))
     }
 
     fn note_scanned(&mut self, page: &[Message]) {
         let is_first = self.scanned == 0;
         self.scanned += page.len() as u64;
-        self.without_reason += page.iter().filter(|message| message.failure.is_none()).count() as u64;
         // A listing of one page needs no progress.
         if !is_first && let Some(last) = page.last() {
             let scanned = counted(self.scanned, "message");
@@ -145,9 +173,11 @@ impl<'a> Listing<'a> {
         }
     }
 
-    fn chosen(&mut self, mut page: Vec<Message>) -> Vec<Message> {
-        if let Some(matching) = &self.wanted.matching {
-            for other in page.extract_if(.., |message| !matching.fits(message)) {
+    /// The wanted messages of a page. They count against the count.
+    pub(super) fn chosen(&mut self, mut page: Vec<Message>) -> Vec<Message> {
+        page.retain(|message| self.period.has(message));
+        if let Some(text) = &self.wanted.contains {
+            for other in page.extract_if(.., |message| message.place_of(text).is_none()) {
                 self.cut_bodies += u64::from(other.size > other.body.len() as u64);
             }
         }
@@ -158,6 +188,11 @@ impl<'a> Listing<'a> {
         }
         *left -= page.len() as u64;
         page
+    }
+
+    /// Whether a page has had a wanted message beyond the count.
+    pub(super) const fn has_surplus(&self) -> bool {
+        self.has_surplus
     }
 
     /// After the end: whether the count has left messages out.
@@ -175,27 +210,14 @@ impl<'a> Listing<'a> {
         Ok(false)
     }
 
-    /// The message at which `until` has ended it.
-    pub(super) const fn beyond(&self) -> Option<Id> {
-        self.beyond
-    }
-
     /// Keeps the progress out of what is printed.
     pub(super) fn print<T>(&self, print: impl FnOnce() -> T) -> T {
         self.bar.suspend(print)
     }
 
-    /// Says why a match or a group may lack messages.
+    /// Says why a search may lack messages.
     pub(super) fn note_blind_spots(&self) {
         self.bar.finish_and_clear();
-        if self.without_reason > 0 {
-            complain(&format!(
-                "no reason is known for {} of the {} looked at: none was given, or the topic has dropped it, since it \
-                 keeps about 10,000",
-                number(self.without_reason),
-                counted(self.scanned, "message")
-            ));
-        }
         if self.cut_bodies > 0 {
             complain(&format!(
                 "only the beginning of a very long body was searched, in {}",
@@ -214,8 +236,7 @@ impl Drop for Listing<'_> {
 fn has_reached(message: &Message, until: Position) -> bool {
     match until {
         Position::Begin => true,
-        Position::End => false,
+        Position::End | Position::Time(_) => false,
         Position::Id(id) => message.id >= id,
-        Position::Time(time) => message.timestamp >= time,
     }
 }

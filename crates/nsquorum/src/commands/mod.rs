@@ -6,7 +6,7 @@ mod audit;
 mod backup;
 mod bench;
 mod by_key;
-mod by_match;
+mod by_text;
 mod changing;
 mod channels;
 mod clients;

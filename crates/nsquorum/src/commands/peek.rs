@@ -10,7 +10,7 @@ use nsquorum_node::process::complaint::complain;
 use nsquorum_node::process::exit::Exit;
 use nsquorum_protocol::{ChannelName, TopicName};
 
-use super::listing::{Listing, Match, NO_LIMIT, Wanted};
+use super::listing::{Listing, NO_LIMIT, TextFlags, Wanted};
 use super::output::{Common, json_line};
 use super::partial::Partial;
 use super::{groups, outcomes};
@@ -32,25 +32,25 @@ pub(crate) struct PeekArgs {
     /// Begin at this id, at an age such as 1h, or at a time such as 2026-12-01 or 2026-12-01T09:30:00Z.
     #[arg(long, value_name = "PLACE", value_parser = super::typed::position, conflicts_with_all = ["id", "dedup_key"])]
     from: Option<Position>,
-    /// End before the message at which --from would begin with this place.
+    /// Only messages before this id, age or time.
     #[arg(long, value_name = "PLACE", value_parser = super::typed::position, conflicts_with_all = ["id", "dedup_key"])]
     until: Option<Position>,
-    #[arg(long = "match", value_name = "TEXT", help = Match::HELP, value_parser = Match::parse)]
-    #[arg(conflicts_with_all = ["id", "dedup_key"])]
-    matching: Option<Match>,
-    #[arg(long, help = groups::HELP, requires = "channel", conflicts_with = "raw")]
+    #[command(flatten)]
+    text: TextFlags,
+    #[arg(long, help = groups::HELP, requires = "channel")]
+    #[arg(conflicts_with_all = ["raw", "from", "until", "id", "dedup_key", "contains"])]
     groups: bool,
     /// List every message with its keys and with what has become of it in the channel, and then totals.
-    #[arg(long, requires = "channel", conflicts_with_all = ["state", "id", "dedup_key", "matching", "groups", "raw"])]
+    #[arg(long, requires = "channel", conflicts_with_all = ["state", "id", "dedup_key", "text", "groups", "raw"])]
     outcomes: bool,
     /// With --outcomes: print a file for a spreadsheet, and the totals on standard error.
     #[arg(long, requires = "outcomes", conflicts_with = "json")]
     csv: bool,
     /// Only this message.
-    #[arg(long, conflicts_with = "dedup_key", value_parser = Id::typed)]
+    #[arg(long, conflicts_with_all = ["dedup_key", "text"], value_parser = Id::typed)]
     id: Option<Id>,
     /// Only the message with this dedup key. Give it once for each part of a key rule.
-    #[arg(long, alias = "key", value_name = "KEY")]
+    #[arg(long, alias = "key", value_name = "KEY", conflicts_with = "text")]
     dedup_key: Vec<String>,
     /// At most so many. With --groups and --outcomes, the default is all.
     #[arg(default_value_t = 10, default_value_ifs = [("groups", "true", NO_LIMIT), ("outcomes", "true", NO_LIMIT)])]
@@ -79,11 +79,18 @@ pub(super) enum Form {
 /// Carries the command out.
 pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<Exit> {
     let is_swapped = match (args.from, args.until) {
-        (Some(Position::Time(from)), Some(Position::Time(until))) => until < from,
+        (Some(Position::Time(from)), Some(Position::Time(until))) => until <= from,
         (Some(Position::Id(from)), Some(Position::Id(until))) => until < from,
         _ => false,
     };
-    anyhow::ensure!(!is_swapped, "--until lies before --from");
+    anyhow::ensure!(
+        !is_swapped,
+        "--until must lie after --from. It is left out itself, so a day ends at the next day's date"
+    );
+    anyhow::ensure!(
+        args.text.matching.is_none() || args.channel.is_some(),
+        "--match looks at the reasons of a channel's failures: name the channel, or use --contains"
+    );
     let wanted = Wanted {
         topic: args.topic,
         peek: Peek {
@@ -96,11 +103,12 @@ pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<Exit> {
             from: args.from.unwrap_or(Position::Begin),
             id: args.id,
             dedup_key: (!args.dedup_key.is_empty()).then(|| join_parts(&args.dedup_key)),
+            matching: args.text.matching,
             count: args.count,
             ..Peek::default()
         },
         until: args.until.unwrap_or(Position::End),
-        matching: args.matching,
+        contains: args.text.contains,
         unaudited: args.unaudited,
     };
     if args.groups {
@@ -137,7 +145,10 @@ pub(super) fn whole_body(message: &Message) -> anyhow::Result<&[u8]> {
 
 pub(super) async fn print(common: &Common, wanted: Wanted, form: Form) -> anyhow::Result<()> {
     let nodes = common.nodes()?;
-    let is_search = wanted.matching.is_some();
+    if wanted.peek.matching.is_some() {
+        // Only for what it says of reasons that are gone.
+        groups::fetch(common, &wanted).await?;
+    }
     let mut listing = Listing::new(&nodes, wanted);
     let mut is_first = true;
     while let Some(messages) = listing.next().await? {
@@ -160,9 +171,7 @@ pub(super) async fn print(common: &Common, wanted: Wanted, form: Form) -> anyhow
     } else if form == Form::Line && listing.has_more().await? {
         complain("there are more; --count shows them");
     }
-    if is_search {
-        listing.note_blind_spots();
-    }
+    listing.note_blind_spots();
     Ok(())
 }
 

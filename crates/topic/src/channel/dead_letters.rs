@@ -67,6 +67,12 @@ impl DeadLetters {
         self.numbers.contains(seq).then_some(death)
     }
 
+    /// The dead letters of which that is known, the newest first. One that has died twice may come twice.
+    pub fn newest_deaths(&self) -> impl Iterator<Item = (Seq, &Death)> {
+        let deaths = self.deaths.iter().rev().map(|(seq, death)| (*seq, death));
+        deaths.filter(|(seq, _)| self.numbers.contains(*seq))
+    }
+
     /// The messages that have died since [`total`](Self::total) had this value; `None` if they are too many to tell.
     pub fn died_since(&self, total: u64) -> Option<impl Iterator<Item = Seq> + '_> {
         let count = usize::try_from(self.total.checked_sub(total)?).ok()?;

@@ -122,6 +122,12 @@ impl GivenUp {
         self.lists.get(&channel)?.by_seq.get(&seq)
     }
 
+    /// The reasons that are known of a channel's messages.
+    pub fn reasons(&self, channel: ChannelIncarnation) -> impl Iterator<Item = (Seq, &str)> {
+        let messages = self.lists.get(&channel).into_iter().flat_map(|list| &list.by_seq);
+        messages.filter_map(|(seq, message)| Some((*seq, &*message.failure.as_ref()?.reason)))
+    }
+
     /// What a channel has given up from this number on, ascending.
     pub fn listed_from(&self, channel: ChannelIncarnation, from: Seq) -> impl Iterator<Item = Seq> + '_ {
         self.of(channel)

@@ -7,9 +7,11 @@
 pub(crate) mod dead_letters;
 pub(crate) mod ending;
 pub(crate) mod endings;
+pub(crate) mod failure_kinds;
 pub(crate) mod given_up;
 pub(crate) mod leases;
 pub(crate) mod milestones;
+mod reason_pattern;
 
 use std::collections::BTreeMap;
 
@@ -18,6 +20,7 @@ use nsquorum_protocol::ChannelName;
 
 use self::dead_letters::DeadLetters;
 use self::endings::Endings;
+use self::failure_kinds::FailureKinds;
 use self::leases::Leases;
 use self::milestones::Milestones;
 use crate::batch::failure::{Failure, read_reason, write_reason};
@@ -83,6 +86,7 @@ pub struct Channel {
     pub(crate) withdrawn: SeqSet,
     /// Of unfinished messages.
     pub(crate) failures: BTreeMap<Seq, Failure>,
+    pub(crate) failure_kinds: FailureKinds,
     /// Empty for a view, and before version 9 of the state.
     pub(crate) milestones: Milestones,
     pub(crate) leases: Leases,
@@ -120,6 +124,7 @@ impl Channel {
             dead: None,
             withdrawn: SeqSet::default(),
             failures: BTreeMap::new(),
+            failure_kinds: FailureKinds::default(),
             milestones: Milestones::default(),
             leases: Leases::default(),
             endings: Endings::default(),
@@ -145,11 +150,17 @@ impl Channel {
             view: self.view,
             withdrawn: self.withdrawn.clone(),
             failures: self.failures.clone(),
+            failure_kinds: self.failure_kinds.clone(),
             milestones: self.milestones.clone(),
             ..Self::new(self.name.clone(), incarnation, begin)
         };
         channel.empty(target, dead, Ending::SkippedBySeek);
         channel.failures.retain(|seq, _| dead.contains(*seq));
+        for forgotten in [SeqRange::until(Seq::default(), begin), SeqRange::until(target, end)] {
+            forgotten
+                .into_iter()
+                .for_each(|range| channel.failure_kinds.remove(range));
+        }
         for range in self.withdrawn.ranges() {
             channel.drop_range(range, Ending::SkippedBySeek);
         }
@@ -205,6 +216,16 @@ impl Channel {
     /// Why an unfinished message has failed, if a consumer has said so.
     pub fn failure(&self, seq: Seq) -> Option<&Failure> {
         self.failures.get(&seq)
+    }
+
+    /// All reasons that it has in full.
+    pub fn reasons(&self) -> impl Iterator<Item = (Seq, &str)> {
+        self.failures.iter().map(|(seq, failure)| (*seq, &*failure.reason))
+    }
+
+    /// The kinds of its unfinished messages' last failures.
+    pub const fn failure_kinds(&self) -> &FailureKinds {
+        &self.failure_kinds
     }
 
     /// The lease on an unfinished message.
@@ -476,6 +497,7 @@ impl Channel {
         self.failures
             .extract_if(range.first()..=range.last(), |_, _| true)
             .for_each(drop);
+        self.failure_kinds.remove(range);
         self.leases.remove(range.first()..=range.last());
         if range.first() > self.floor {
             return self.finished.insert(range);
@@ -534,6 +556,7 @@ impl Channel {
             self.note_ending(range, ending);
             self.exceptions.extract_if(..end, |_, _| true).for_each(drop);
             self.failures.extract_if(..end, |_, _| true).for_each(drop);
+            self.failure_kinds.remove(range);
             self.leases.remove(..end);
             self.finished.remove_below(end);
             self.floor = self.finished.remove_run(end);
@@ -747,6 +770,8 @@ impl Channel {
             && self.withdrawn.last().is_none_or(|last| last < next_seq)
             && self.unfinished_among(&self.withdrawn) == 0
             && self.endings.is_consistent(next_seq)
+            && (self.failure_kinds.sets().iter())
+                .all(|numbers| numbers.last() < Some(next_seq) && self.unfinished_among(numbers) == numbers.len())
             && self
                 .exceptions
                 .keys()

@@ -233,7 +233,7 @@ impl SeqSet {
     }
 
     /// Removes everything that another set has.
-    pub(crate) fn remove_all(&mut self, other: &Self) {
+    pub fn remove_all(&mut self, other: &Self) {
         if other.count <= FEW {
             return other.iter().for_each(|seq| _ = self.remove(seq));
         }

@@ -39,7 +39,8 @@
 //!      version 11: all of version 10, leases and endings behind each channel (`leases`, `endings`), and a reason
 //!      behind each given-up message
 //!      version 12: all of version 11, and behind the given-up messages the numbers of all of them; behind each
-//!      channel a u16 for each exception, how often it was put back; and at the end the ids of calls (`calls`)
+//!      channel a u16 for each exception, how often it was put back, and the kinds of its failures
+//!      (`failure_kinds`); and at the end the ids of calls (`calls`)
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never

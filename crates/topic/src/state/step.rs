@@ -30,6 +30,10 @@ impl Step<'_> {
         self.version >= VERSION_ALL_GIVEN_UP
     }
 
+    pub(super) const fn has_failure_kinds(&self) -> bool {
+        self.version >= VERSION_ALL_GIVEN_UP
+    }
+
     pub(super) const fn has_endings(&self) -> bool {
         self.version >= VERSION_LEASES
     }

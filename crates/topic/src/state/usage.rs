@@ -65,7 +65,7 @@ impl TopicState {
             return 0;
         }
         let totals = self.queue.channels.totals();
-        let of_parts = totals.milestone_bytes + totals.mark_bytes + 8 * self.retained.len() as u64;
+        let of_parts = totals.milestone_bytes + totals.mark_bytes + totals.kind_bytes + 8 * self.retained.len() as u64;
         let of_sweep = if self.has_witnesses() { Sweep::ENCODED_BYTES } else { 0 };
         of_parts
             + of_sweep

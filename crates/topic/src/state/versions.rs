@@ -24,7 +24,7 @@ pub(super) const VERSION_HISTORIES: u16 = VERSION_STORED_ORDER_KEYS;
 pub(super) const VERSION_WITNESSES: u16 = 10;
 /// With leases, the channels' endings, and the reasons of given-up messages.
 pub(super) const VERSION_LEASES: u16 = 11;
-/// With any number of given-up messages, with messages that were put back, and with the ids of calls.
+/// With any number of given-up messages, messages that were put back, the kinds of failures, and the ids of calls.
 pub(super) const VERSION_ALL_GIVEN_UP: u16 = 12;
 /// Of releases with directory format 1.
 pub(super) const VERSION_FIRST: u16 = 1;

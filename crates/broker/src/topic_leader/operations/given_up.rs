@@ -21,7 +21,7 @@ impl ChosenGivenUp {
         let given_up = leader.topic.state.given_up();
         let mut numbers = given_up.of(channel).cloned().unwrap_or_default();
         let ids = match selection {
-            Selection::All | Selection::First(_) => None,
+            Selection::All | Selection::First(_) | Selection::Matching(..) => None,
             Selection::One(id) => Some(vec![*id]),
             Selection::Among(ids) => Some(Vec::from_iter(ids.iter().copied())),
         };
@@ -47,6 +47,10 @@ impl ChosenGivenUp {
 
     pub(super) const fn is_empty(&self) -> bool {
         self.numbers.is_empty()
+    }
+
+    pub(super) fn keep_among(&mut self, numbers: &SeqSet) {
+        self.numbers.split_off_missing(numbers);
     }
 
     /// Leaves only what a dry run has chosen too.

@@ -6,13 +6,14 @@
 //! them. Reads wait for each other, and so do the steps of searches for a text. [`change`] carries a change out, by the
 //! [`plan`] for its kind; [`search`] finds messages; [`sweep`] goes through many of them; [`given_up`] chooses among
 //! the given-up ones; [`dry_runs`] remembers which messages a preview has left out. [`configure`] checks settings,
-//! [`export`] reads a page, and [`step`] has a step's inputs and results.
+//! [`groups`] sorts failures, [`export`] reads a page, and [`step`] has a step's inputs and results.
 
 mod change;
 mod configure;
 mod dry_runs;
 mod export;
 mod given_up;
+mod groups;
 mod parked;
 mod plan;
 mod search;
@@ -22,7 +23,7 @@ mod sweep;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use nsquorum_api::{Error, ErrorCode, Read};
+use nsquorum_api::{Error, ErrorCode, Grouping, Read};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{Mark, Witness};
 use nsquorum_storage::{KeyRow, StorageError};
@@ -33,6 +34,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 use self::change::RunningChange;
 use self::dry_runs::DryRunExclusions;
 use self::export::Export;
+use self::groups::Failed;
 use self::search::Search;
 use self::step::{Leader, Next};
 use super::delivery::Dispatcher;
@@ -55,6 +57,7 @@ const TIME_MAX: Duration = Duration::from_millis(4500);
 #[derive(Debug)]
 enum Work {
     Read(Read),
+    Groups(Grouping),
     Search(Box<Search>),
     /// A text search, with the result of each attempt.
     Find(String, SearchPlace, Vec<Result<Sifted, ReadError>>),
@@ -76,7 +79,12 @@ impl Work {
         match self {
             Self::Search(search) => Some(search),
             Self::Change(change) => change.search(),
-            Self::Read(_) | Self::Find(..) | Self::Export(_) | Self::History { .. } | Self::CheckWitness { .. } => None,
+            Self::Read(_)
+            | Self::Groups(_)
+            | Self::Find(..)
+            | Self::Export(_)
+            | Self::History { .. }
+            | Self::CheckWitness { .. } => None,
         }
     }
 }
@@ -125,6 +133,7 @@ impl Operations {
             Operation::Barrier => return shared.outputs.answer(asker, Ok(Answer::Barrier)),
             Operation::Consume(..) => unreachable!("consumers do not wait behind administrators"),
             Operation::Read(read) => Work::Read(read),
+            Operation::Groups(grouping) => Work::Groups(grouping),
             Operation::Trace(request) => Work::History { request, read: None },
             Operation::CheckWitness { witness, mark } => Work::CheckWitness { witness, mark },
             Operation::Export(from) => Work::Export(Export::new(from)),
@@ -132,7 +141,9 @@ impl Operations {
             Operation::Change(change, options) => Work::Change(Box::new(RunningChange::new(change, options, node))),
         };
         let (queue, waiting_max) = match work {
-            Work::Read(_) | Work::Search(_) | Work::CheckWitness { .. } => (&mut self.reads, READS_WAITING_MAX),
+            Work::Read(_) | Work::Groups(_) | Work::Search(_) | Work::CheckWitness { .. } => {
+                (&mut self.reads, READS_WAITING_MAX)
+            }
             Work::Change(_) => (&mut self.changes, CHANGES_WAITING_MAX),
             Work::Find(..) | Work::Export(_) | Work::History { .. } => (&mut self.searches, SEARCHES_WAITING_MAX),
         };
@@ -143,6 +154,7 @@ impl Operations {
         }
         let sees_finishes = match &work {
             Work::Read(Read::Messages(peek)) => peek.channel.is_some(),
+            Work::Groups(_) => true,
             Work::Change(running) => !running.change.is_of_nsqd(),
             _ => false,
         };
@@ -316,6 +328,7 @@ impl Asked {
             // A leader that was replaced would miss the newest messages and settings.
             (
                 Work::Find(..)
+                | Work::Groups(_)
                 | Work::Export(_)
                 | Work::History { .. }
                 | Work::CheckWitness { .. }
@@ -359,9 +372,15 @@ impl Asked {
                 ),
             },
             (Work::Read(Read::Settings), _) => Ok(Next::Answer(Answer::Settings(leader.settings(None)))),
-            (Work::Read(_), _) if leader.dispatcher.awaits_claims() => Ok(Next::Wait),
+            (Work::Read(_) | Work::Groups(_), _) if leader.dispatcher.awaits_claims() => Ok(Next::Wait),
+            (Work::Groups(grouping), _) => Ok(Next::Answer(Answer::Groups(groups::groups(grouping, leader)?))),
             (Work::Read(Read::Messages(peek)), _) => {
-                self.work = Work::Search(Box::new(Search::new(peek, &leader.topic.state, &leader.context.ids)?));
+                let mut search = Search::new(peek, &leader.topic.state, &leader.context.ids)?;
+                let channel = peek.channel.as_ref().and_then(|name| leader.source_of(name));
+                if let Some((channel, text)) = channel.zip(peek.matching.as_ref()) {
+                    search.keep_to(Failed::of(channel, &leader.topic.state).matching(text));
+                }
+                self.work = Work::Search(Box::new(search));
                 self.next(None, leader)
             }
             (Work::Search(search), _) => match search.step(operation, leader.topic, leader.dispatcher, leader.now)? {

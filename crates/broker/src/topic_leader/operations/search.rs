@@ -7,7 +7,7 @@ use nsquorum_api::{
 };
 use nsquorum_environment::Monotonic;
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, Seq, TopicState};
+use nsquorum_topic::{Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, Seq, SeqSet, TopicState};
 
 use super::step::Next;
 use crate::administration::message_history::{outcome_of, requeue_word};
@@ -35,6 +35,8 @@ pub(super) struct Search {
     channel: Option<ChannelIncarnation>,
     state: Option<StateFilter>,
     finds_given_up: bool,
+    /// It finds no others.
+    among: Option<SeqSet>,
     /// A dedup key that has yet to be looked up.
     key: Option<Vec<u8>>,
     /// Whether one message is asked for by its id or key.
@@ -58,10 +60,10 @@ impl Search {
         let named = |name| state.channel_by_name(name).ok_or_else(no_channel);
         let channel = peek.channel.as_ref().map(named).transpose()?;
         let dead = channel.and_then(Channel::as_view);
+        let wanted_state = channel.map_or(Some(peek.state), |channel| state_through(channel, peek.state));
         let mut search = Self {
             channel: dead.map(|dead| dead.source()).or(channel.map(Channel::incarnation)),
-            // The right to a view does not cover the healthy messages of its channel.
-            state: dead.map(|_| StateFilter::Dead).or(peek.state),
+            state: wanted_state.unwrap_or(Some(StateFilter::Dead)),
             finds_given_up: peek.finds_given_up,
             key: peek.dedup_key.clone(),
             is_exact: peek.id.is_some() || peek.dedup_key.is_some(),
@@ -74,10 +76,7 @@ impl Search {
             Position::Id(id) => search.from = ids.seq_from(id.0),
             Position::Time(time) => search.since = Some(LogTime::new(time.0)),
         }
-        if peek
-            .state
-            .is_some_and(|asked| asked != StateFilter::Any && Some(asked) != search.state)
-        {
+        if wanted_state.is_none() {
             search.end = Seq::default();
         }
         if let Some(id) = peek.id {
@@ -100,6 +99,7 @@ impl Search {
             channel: None,
             state: None,
             finds_given_up: false,
+            among: None,
             key: None,
             is_exact: false,
             from: Seq::default(),
@@ -111,6 +111,10 @@ impl Search {
             bytes: 0,
             failures: (0, String::new()),
         }
+    }
+
+    pub(super) fn keep_to(&mut self, numbers: SeqSet) {
+        self.among = Some(numbers);
     }
 
     fn only(&mut self, seq: Option<Seq>) {
@@ -180,6 +184,10 @@ impl Search {
                 from = self.end;
                 break;
             };
+            if let Some(among) = self.among.as_ref().filter(|among| !among.contains(seq)) {
+                from = among.iter_from(seq).next().unwrap_or(self.end);
+                continue;
+            }
             if self.state.and_then(StateFilter::state).is_none_or(|wanted| {
                 channel.is_some_and(|channel| self.state_of(seq, channel, topic, dispatcher, now) == wanted)
             }) {
@@ -320,7 +328,23 @@ fn text_bytes_max(message: &Message) -> usize {
     660 + 6 * message.headers.len() + message.body.len() * 4 / 3 + texts.map(|text| 6 * text.len()).sum::<usize>()
 }
 
-fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, dispatcher: &Dispatcher, now: Monotonic) -> MessageState {
+/// The state in which messages are wanted through a channel, or `None` if it shows no such. The right to a view does
+/// not cover the healthy messages of its channel.
+pub(super) fn state_through(named: &Channel, asked: Option<StateFilter>) -> Option<Option<StateFilter>> {
+    match asked {
+        _ if named.as_view().is_none() => Some(asked),
+        None | Some(StateFilter::Any | StateFilter::Dead) => Some(Some(StateFilter::Dead)),
+        Some(_) => None,
+    }
+}
+
+pub(super) fn state_of(
+    seq: Seq,
+    channel: &Channel,
+    topic: &ServedTopic,
+    dispatcher: &Dispatcher,
+    now: Monotonic,
+) -> MessageState {
     let served = dispatcher.channels().get(channel.incarnation());
     let not_before = channel.exception(seq).and_then(|exception| exception.not_before);
     if channel.is_finished(seq) {

@@ -7,6 +7,7 @@ use nsquorum_topic::{Channel, ChannelIncarnation, DropCause, Event, Impact, Seq,
 
 use super::dry_runs::DryRun;
 use super::given_up::ChosenGivenUp;
+use super::groups::Failed;
 use super::step::Leader;
 use crate::administration::refusals::no_channel;
 
@@ -35,6 +36,7 @@ pub(super) struct Sweep {
     excluded: SeqSet,
     /// It takes no others.
     only: Option<SeqSet>,
+    is_by_reason: bool,
     /// Of a redrive or a discard. They come before the other dead letters.
     given_up: ChosenGivenUp,
 }
@@ -68,18 +70,24 @@ impl Sweep {
             left: count.unwrap_or(u64::MAX),
             excluded: SeqSet::default(),
             only: None,
+            is_by_reason: false,
         };
         let seq_of = |id: &Id| leader.context.ids.seq_of(id.0);
+        let forgotten = || ErrorCode::Changed.because("the topic's leader does not know the preview any more");
+        let dry_run = bound.map(|bound| leader.dry_runs.get(bound.spared).ok_or_else(forgotten));
+        let dry_run = dry_run.transpose()?;
         if let Selection::Among(ids) = selection {
-            let only = sweep.only.insert(SeqSet::default());
-            let now = topic.clock(leader.now);
-            for seq in ids.iter().filter_map(seq_of) {
-                let waits_for_retry = channel.waiting_retries(SeqRange::single(seq), now).next().is_some();
-                if kind != SweepKind::Retry || waits_for_retry {
-                    only.add(seq);
-                }
-            }
+            let mut named = SeqSet::default();
+            ids.iter().filter_map(seq_of).for_each(|seq| _ = named.add(seq));
+            sweep.keep_among(named, channel, leader);
             sweep.left = u64::MAX;
+        } else if let Selection::Matching(text, _) = selection {
+            let matches = match &dry_run {
+                Some(dry_run) => dry_run.matches.clone(),
+                None => Failed::of(channel, &topic.state).matching(text),
+            };
+            sweep.keep_among(matches, channel, leader);
+            sweep.is_by_reason = true;
         } else if kind == SweepKind::Retry {
             let range = id.map_or(SeqRange::until(sweep.from, sweep.end), |id| {
                 seq_of(&id).map(SeqRange::single)
@@ -110,9 +118,9 @@ impl Sweep {
             }
             (sweep.from, sweep.end) = (seq, seq.next());
         }
-        let Some(bound) = bound else { return Ok(sweep) };
-        let forgotten = || ErrorCode::Changed.because("the topic's leader does not know the preview any more");
-        let dry_run = leader.dry_runs.get(bound.spared).ok_or_else(forgotten)?;
+        let Some((bound, dry_run)) = bound.zip(dry_run) else {
+            return Ok(sweep);
+        };
         sweep.given_up.keep_to(&dry_run);
         sweep.excluded = dry_run.left_out;
         sweep.end = sweep.end.min(Seq::new(bound.end));
@@ -123,6 +131,17 @@ impl Sweep {
             later.for_each(|seq| _ = sweep.excluded.add(seq));
         }
         Ok(sweep)
+    }
+
+    fn keep_among(&mut self, mut numbers: SeqSet, channel: &Channel, leader: &Leader<'_>) {
+        if self.kind == SweepKind::Retry {
+            let now = leader.topic.clock(leader.now);
+            let waits = |seq: &Seq| channel.waiting_retries(SeqRange::single(*seq), now).next().is_some();
+            let all = std::mem::take(&mut numbers);
+            all.iter().filter(waits).for_each(|seq| _ = numbers.add(seq));
+        }
+        self.given_up.keep_among(&numbers);
+        self.only = Some(numbers);
     }
 
     /// What consumers hold or have just answered, and what a redrive could put among waiting messages.
@@ -174,6 +193,7 @@ impl Sweep {
         };
         let mut dry_run = DryRun {
             left_out: SeqSet::default(),
+            matches: self.only.clone().filter(|_| self.is_by_reason).unwrap_or_default(),
             given_up,
             given_up_total: leader.topic.state.given_up().total(),
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_api::Timestamp;
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_topic::{RetrySchedule, Seq};
+use nsquorum_topic::{Exception, RetrySchedule, Seq};
 
 use super::Reports;
 use super::oldest::LOOKED_AT_MAX;
@@ -97,6 +97,12 @@ impl Reports<'_> {
             _ => self.oldest(channel, served, (clock, wall)),
         };
         let given_up = state.given_up().count_of(channel.incarnation());
+        // A given-up message that was redriven has not failed again. Only then is it worth counting one by one.
+        let has_failed = |(_, retry): &(Seq, Exception)| retry.attempts.get() > 0 || retry.put_backs > 0;
+        let retrying = match state.given_up().total() {
+            0 => channel.exceptions().len(),
+            _ => channel.exceptions().filter(has_failed).count(),
+        };
         Some(ChannelFigures {
             name: stats.name.to_string(),
             incarnation: channel.incarnation().get(),
@@ -109,7 +115,7 @@ impl Reports<'_> {
             may_have_more_parked: dead.is_some_and(|dead| !dead.is_empty())
                 && stats.depth > parked
                 && served.queue.has_unread_keys(channel, state),
-            retrying: channel.exceptions().len() as u64,
+            retrying: retrying as u64,
             oldest_failed: failed.map_or(Oldest::Nothing, |(seq, _)| self.since(seq, None, served, (clock, wall))),
             behind_failed: behind_failed.sum(),
             patience_seconds: (interval + served.polled.longest).as_secs(),

@@ -17,16 +17,23 @@ use serde::Serialize;
 use self::gaps::Gaps;
 pub(super) use self::rows::Form;
 use self::rows::Row;
-use super::listing::{Listing, Wanted, next_page};
+use super::listing::{Listing, Period, Wanted, next_page};
 use super::output::{Common, json_line, print, table};
 use super::reaching::{Nodes, code_of};
 use super::reading::settings_of;
+use super::typed;
 
 /// The end of a listing.
 #[derive(Default, Serialize)]
 struct Summary {
     /// By outcome, and unfinished messages by their state.
     totals: BTreeMap<String, u64>,
+    /// The first border, as it was read. It belongs to the list.
+    from: String,
+    /// The second one, which does not.
+    until: String,
+    /// Whether messages that are published from now on may belong to it.
+    open: bool,
     complete: bool,
     /// Why it is not complete, for people.
     incomplete_because: Vec<String>,
@@ -47,33 +54,57 @@ pub(super) async fn run(common: &Common, wanted: Wanted, form: Form) -> anyhow::
     Ok(summary.complete)
 }
 
+fn border(place: Position) -> String {
+    place.to_string().replace(".000000000Z", "Z")
+}
+
 fn has_no_reader(error: &std::io::Error) -> bool {
     error.kind() == ErrorKind::BrokenPipe
 }
 
 async fn list(nodes: &Nodes, wanted: Wanted, form: Form) -> anyhow::Result<Summary> {
+    let began = typed::now();
     let next_id = settings_of(nodes, &wanted.topic).await?.next_id;
-    let start = Start::of(&wanted);
-    let until = wanted.until;
+    let (start, until, period) = (Start::of(&wanted), wanted.until, Period::of(&wanted));
+    let mut summary = Summary {
+        from: border(wanted.peek.from),
+        until: border(until),
+        open: match until {
+            Position::Begin => false,
+            Position::End => true,
+            Position::Id(id) => id > next_id,
+            Position::Time(time) => time > began,
+        },
+        ..Summary::default()
+    };
     let mut listing = Listing::new(nodes, wanted);
-    let mut summary = Summary::default();
     let mut gaps: Option<Gaps> = None;
     let mut heading = form.heading()?;
     let mut is_at_end = false;
-    while !is_at_end && let Some(mut page) = listing.next().await? {
+    let end = match until {
+        Position::Id(until) => until.min(next_id),
+        Position::Begin => Id::FIRST,
+        Position::End | Position::Time(_) => next_id,
+    };
+    while !is_at_end
+        && !listing.has_surplus()
+        && let Some(mut page) = listing.next_scanned().await?
+    {
         // A busy topic would never let the listing end.
         is_at_end = page.last().is_some_and(|last| last.id >= next_id);
         page.retain(|message| message.id < next_id);
         let gaps = match &mut gaps {
             Some(gaps) => gaps,
             None => {
-                let first = page.first().map(|first| first.id).or(listing.beyond());
-                gaps.insert(start.gaps(nodes, first.unwrap_or(next_id), next_id).await?)
+                let first = page.first().map_or(end, |first| first.id);
+                gaps.insert(start.gaps(nodes, first, next_id).await?)
             }
         };
         let mut text = std::mem::take(&mut heading);
-        for message in page {
-            gaps.meet(message.id);
+        for message in &page {
+            gaps.meet(message.id, period.ends_before(message));
+        }
+        for message in listing.chosen(page) {
             let row = Row::from(message);
             *summary.totals.entry(row.word()).or_default() += 1;
             text.extend(form.line(&row)?);
@@ -81,12 +112,10 @@ async fn list(nodes: &Nodes, wanted: Wanted, form: Form) -> anyhow::Result<Summa
         listing.print(|| std::io::stdout().lock().write_all(&text))?;
     }
     let mut gaps = gaps.context("the listing has read nothing")?;
-    if !is_at_end && listing.has_more().await? {
+    if listing.has_surplus() {
         summary.incomplete_because.push("--count has cut the list".to_owned());
-    } else if let Position::Id(until) = until {
-        gaps.end_before(until.min(next_id));
     } else {
-        gaps.end_before(listing.beyond().unwrap_or(next_id).min(next_id));
+        gaps.end_before(end);
     }
     summary.conclude(&gaps);
     Ok(summary)
@@ -156,8 +185,15 @@ impl Summary {
         let all = ["all".to_owned(), number(self.totals.values().sum())];
         let rows = self.totals.iter().map(|(word, count)| [word.clone(), number(*count)]);
         let mut lines = vec![table(["OUTCOME", ">MESSAGES"], rows.chain([all]))];
-        if self.complete {
-            lines.push("The list is complete.".to_owned());
+        lines.push(format!(
+            "The period runs from {} to just before {}.",
+            self.from, self.until
+        ));
+        match (self.complete, self.open) {
+            (true, false) => lines.push("The list is complete.".to_owned()),
+            (true, true) => lines.push("The list is complete so far: the period is still open.".to_owned()),
+            (false, true) => lines.push("The period is still open.".to_owned()),
+            (false, false) => {}
         }
         for why in &self.incomplete_because {
             lines.push(format!("The list is not complete: {why}."));

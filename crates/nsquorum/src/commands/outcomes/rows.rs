@@ -11,9 +11,6 @@ use crate::commands::output::{json_line, time};
 /// Without it, Excel reads a file in the code page of Windows.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-/// Spreadsheets take a cell that begins with one of these for a formula.
-const FORMULA_SIGNS: [char; 4] = ['=', '+', '-', '@'];
-
 /// Spreadsheets round longer numbers.
 const DIGITS_MAX: usize = 15;
 
@@ -74,17 +71,17 @@ impl Row {
     }
 }
 
-/// An apostrophe keeps a key text that a spreadsheet would compute, round, or strip of its zeros.
+/// Each language has its own months, currencies and truth values, so every key that is no plain number gets an
+/// apostrophe, which keeps it text.
 fn key_cell(key: Option<&str>) -> String {
     let printed = key.unwrap_or_default().replace('\n', "\\n");
     let text = visible(&printed);
     let is_plain_number =
         text.len() <= DIGITS_MAX && text.parse::<u64>().is_ok_and(|number| number.to_string() == text);
-    let would_change = text.parse::<f64>().is_ok() && !is_plain_number;
-    if would_change || text.trim_start().starts_with(FORMULA_SIGNS) {
-        format!("'{text}")
-    } else {
+    if text.is_empty() || is_plain_number {
         text.into_owned()
+    } else {
+        format!("'{text}")
     }
 }
 
@@ -130,10 +127,21 @@ mod tests {
 
     #[test]
     fn a_key_stays_what_it_is_in_a_spreadsheet() {
-        for key in ["=1+1", " @SUM(A1)", "-1", "0012", "1e5", "1234567890123456"] {
+        for key in [
+            "=1+1",
+            " @SUM(A1)",
+            "-1",
+            "0012",
+            "1e5",
+            "1234567890123456",
+            "1/2",
+            "DEZ-27",
+            "WAHR",
+            "'7",
+        ] {
             assert_eq!(key_cell(Some(key)), format!("'{key}"));
         }
-        for key in ["4711", "RE-17", ""] {
+        for key in ["4711", ""] {
             assert_eq!(key_cell(Some(key)), key);
         }
     }

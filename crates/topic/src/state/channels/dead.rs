@@ -61,6 +61,7 @@ impl Channels {
     ) -> Result<Decision, Refusal> {
         self.get(channel).ok_or(Refusal::ChannelNotFound)?;
         let numbers = self.take_dead(channel, ranges);
+        self.change(channel, |found| found.failure_kinds.note_redrive(&numbers));
         let count = numbers.len();
         if count > 0 {
             self.note_intervention(channel, step);

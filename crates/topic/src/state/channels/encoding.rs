@@ -10,7 +10,7 @@ use crate::format::{Reader, read_name};
 use crate::state::versions::{
     VERSION_ALL_GIVEN_UP, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES, VERSION_SETTINGS,
 };
-use crate::{Channel, ChannelIncarnation, ChannelSettings, FormatError, Seq};
+use crate::{Channel, ChannelIncarnation, ChannelSettings, FailureKinds, FormatError, Seq};
 
 impl Channels {
     pub(crate) fn encode_last_incarnation(&self, out: &mut Vec<u8>) {
@@ -41,6 +41,7 @@ impl Channels {
             }
             if version >= VERSION_ALL_GIVEN_UP {
                 channel.encode_put_backs(out);
+                channel.failure_kinds.encode(out);
             }
         }
     }
@@ -70,6 +71,7 @@ impl Channels {
             }
             if version >= VERSION_ALL_GIVEN_UP {
                 channel.decode_put_backs(reader)?;
+                channel.failure_kinds = FailureKinds::decode(reader)?;
             }
             self.insert(channel);
         }

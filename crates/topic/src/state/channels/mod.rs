@@ -32,6 +32,8 @@ pub(crate) struct Totals {
     /// What the withdrawn numbers take there.
     pub(crate) withdrawn_bytes: u64,
     pub(crate) failures: usize,
+    /// What the kinds of failures take there.
+    pub(crate) kind_bytes: u64,
     pub(crate) milestone_bytes: u64,
     /// What the marks of endings take there.
     pub(crate) mark_bytes: u64,
@@ -73,6 +75,7 @@ impl Share {
                 out_of_order_bytes: channel.out_of_order_bytes(),
                 withdrawn_bytes: channel.withdrawn.encoded_bytes_max(),
                 failures: channel.failures.len(),
+                kind_bytes: channel.failure_kinds.encoded_bytes_max(),
                 milestone_bytes: channel.milestones.encoded_bytes(),
                 mark_bytes: channel.endings.mark_bytes(),
             },
@@ -229,6 +232,7 @@ impl Channels {
         self.totals.mark_bytes += share.totals.mark_bytes;
         self.totals.withdrawn_bytes += share.totals.withdrawn_bytes;
         self.totals.failures += share.totals.failures;
+        self.totals.kind_bytes += share.totals.kind_bytes;
         self.totals.milestone_bytes += share.totals.milestone_bytes;
         self.totals.exceptions += share.totals.exceptions;
         self.totals.out_of_order += share.totals.out_of_order;
@@ -243,6 +247,7 @@ impl Channels {
         self.totals.mark_bytes -= share.totals.mark_bytes;
         self.totals.withdrawn_bytes -= share.totals.withdrawn_bytes;
         self.totals.failures -= share.totals.failures;
+        self.totals.kind_bytes -= share.totals.kind_bytes;
         self.totals.milestone_bytes -= share.totals.milestone_bytes;
         self.totals.exceptions -= share.totals.exceptions;
         self.totals.out_of_order -= share.totals.out_of_order;

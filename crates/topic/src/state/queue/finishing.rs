@@ -3,6 +3,7 @@
 use nsquorum_protocol::ChannelName;
 
 use super::Queue;
+use crate::channel::failure_kinds::KIND_BYTES_MAX;
 use crate::channel::milestones::Happening;
 use crate::state::step::Step;
 use crate::state::versions::VERSION_FAILURES;
@@ -142,7 +143,14 @@ impl Queue {
             is_suspect,
             put_backs: 0,
         };
-        let requeue = |found: &mut Channel| found.requeue(seq, exception, cause);
+        let has_room = self.channels.totals().kind_bytes < KIND_BYTES_MAX;
+        let requeue = |found: &mut Channel| {
+            let exception = found.requeue(seq, exception, cause)?;
+            if step.has_failure_kinds() {
+                found.failure_kinds.note_requeue(seq, cause, has_room);
+            }
+            Some(exception)
+        };
         let Some(attempts) = self
             .channels
             .change(channel, requeue)
@@ -172,8 +180,12 @@ impl Queue {
     pub(crate) fn note_failure(&mut self, id: ChannelIncarnation, seq: Seq, reason: Box<str>, step: &Step<'_>) {
         let at = step.wall_time;
         let end = self.readable_end();
+        let has_room = self.channels.totals().kind_bytes < KIND_BYTES_MAX;
         self.channels.change(id, |channel| {
             if seq < end && channel.as_view().is_none() && !channel.is_finished(seq) {
+                if step.has_failure_kinds() {
+                    channel.failure_kinds.note_reason(seq, &reason, has_room);
+                }
                 channel.failures.insert(seq, Failure { reason, at });
             }
         });

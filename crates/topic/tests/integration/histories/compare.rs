@@ -224,6 +224,8 @@ fn channel(machine: &Channel, model: &NaiveChannel, naive: &Naive) {
             machine.failure(number).map(|failure| &failure.reason),
             model.reasons.get(&seq).filter(|_| !expected)
         );
+        let has_kind = machine.failure_kinds().members().contains(number);
+        assert!(!(has_kind && expected), "{seq} is finished, and has a kind of failure");
         assert!(
             machine
                 .exception(number)

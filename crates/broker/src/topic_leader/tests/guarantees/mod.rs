@@ -11,6 +11,7 @@ mod dead_letters;
 mod fair_turns;
 mod forwarded;
 mod given_up;
+mod groups;
 mod history;
 mod key_faults;
 mod keys;

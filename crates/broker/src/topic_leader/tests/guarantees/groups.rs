@@ -1,0 +1,120 @@
+//! Messages are counted and selected by the kinds of their last failures.
+
+use nsquorum_api::v1::Groups;
+use nsquorum_api::{ChangeOptions, Grouping, Id, Selection, StateFilter, TopicChange};
+
+use super::rig::{REQ, Rig};
+use crate::administration::operation::{Answer, Consumption, Operation};
+use crate::consuming::leases::LeaseOutcome;
+use crate::topic_leader::tests::channel;
+use crate::topic_shared::topic_context::LeaderLimits;
+
+fn give_reason(rig: &mut Rig, seq: u64, reason: &str) {
+    let said = Consumption::NoteFailure(Id(seq), reason.to_owned());
+    drop(rig.start_operation(Operation::Consume(channel("billing"), said)));
+}
+
+/// So many messages fail once. Nothing of the log stays in memory.
+fn failed(settings: &str, count: u64, reason_of: impl Fn(u64) -> String) -> (Rig, usize) {
+    let mut rig = Rig::with(settings, LeaderLimits::default(), 0);
+    let worker = rig.subscribe("billing", 1000);
+    for first in (1..=count).step_by(1000) {
+        let seqs = first..=count.min(first + 999);
+        rig.publish(&Vec::from_iter(seqs.clone().map(|seq| seq.to_string())).join(" "));
+        seqs.clone().for_each(|seq| give_reason(&mut rig, seq, &reason_of(seq)));
+        rig.settle();
+        seqs.for_each(|seq| _ = rig.start_end(worker, seq, REQ));
+        rig.settle();
+    }
+    (rig, worker)
+}
+
+fn ask(rig: &mut Rig, name: &str, state: Option<StateFilter>, matching: Option<&str>) -> Groups {
+    let mut answer = rig.start_operation(Operation::Groups(Grouping {
+        channel: channel(name),
+        state,
+        matching: matching.map(str::to_owned),
+        count: None,
+    }));
+    rig.settle();
+    match answer.try_recv() {
+        Ok(Ok(Answer::Groups(groups))) => groups,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn lines(groups: &Groups) -> Vec<String> {
+    let groups = groups.groups.iter();
+    groups.map(|group| format!("{} {}", group.count, group.label())).collect()
+}
+
+fn dead_groups(rig: &mut Rig) -> Vec<String> {
+    lines(&ask(rig, "billing", Some(StateFilter::Dead), None))
+}
+
+fn discard(text: &str) -> TopicChange {
+    TopicChange::Discard(channel("billing"), Selection::Matching(text.to_owned(), None))
+}
+
+fn status(seq: u64) -> String {
+    format!("RE-{}: status {}", 14_219 + seq, if seq.is_multiple_of(3) { 422 } else { 503 })
+}
+
+#[test]
+fn groups_are_exact_beyond_the_reasons_that_a_topic_keeps_and_read_no_message() {
+    let (mut rig, _) = failed("max_attempts=1", 12_000, status);
+    rig.lead_again();
+    let fetches = rig.fetches;
+    assert_eq!(dead_groups(&mut rig), ["8000 RE-#: status 503", "4000 RE-#: status 422"]);
+    assert!(ask(&mut rig, "billing", None, Some("RE-14220")).abridged > 0);
+    let discarded = rig.change(discard("422"), ChangeOptions::default());
+    assert_eq!(discarded.unwrap().count, Some(4000));
+    assert_eq!(dead_groups(&mut rig), ["8000 RE-#: status 503"]);
+    assert_eq!(rig.fetches, fetches);
+}
+
+#[test]
+fn a_match_looks_at_no_body_and_no_part_of_a_number() {
+    let (mut rig, _) = failed("max_attempts=1", 6, status);
+    for (text, ids) in [("422", &[3, 6][..]), ("14220", &[1]), ("rest", &[]), ("reason=status", &[])] {
+        assert_eq!(rig.peek_ids(&format!("channel=billing&match={text}")), ids, "{text}");
+    }
+}
+
+#[test]
+fn a_redriven_letter_that_times_out_leaves_the_group_of_its_reason() {
+    let (mut rig, worker) = failed("max_attempts=1", 2, |_| "database is down".to_owned());
+    assert_eq!(rig.count("/channel/redrive?channel=billing&count=1"), 1);
+    rig.end(worker, 1, LeaseOutcome::TimedOut);
+    assert_eq!(dead_groups(&mut rig), ["1 Timed out", "1 database is down"]);
+    assert_eq!(rig.peek_ids("channel=billing&match=database"), [2]);
+}
+
+#[test]
+fn only_failed_messages_count_and_a_view_shows_only_the_dead_ones() {
+    let (mut rig, worker) = failed("max_attempts=2&retry=1h", 2, |_| "declined".to_owned());
+    rig.ready(worker, 0);
+    rig.publish("healthy");
+    assert_eq!(lines(&ask(&mut rig, "billing", None, None)), ["2 declined"]);
+    for state in [None, Some(StateFilter::Deferred)] {
+        assert_eq!(ask(&mut rig, "billing.dead", state, None), Groups::default());
+    }
+}
+
+#[test]
+fn a_change_takes_what_its_preview_has_matched_although_reasons_have_changed_since() {
+    let (mut rig, _) = failed("max_attempts=1", 3, status);
+    let dry_run = ChangeOptions {
+        dry_run: true,
+        ..ChangeOptions::default()
+    };
+    let as_of = rig.change(discard("422"), dry_run).unwrap().as_of;
+    give_reason(&mut rig, 1, "status 422");
+    rig.settle();
+    let bounded = ChangeOptions {
+        as_of,
+        ..ChangeOptions::default()
+    };
+    assert_eq!(rig.change(discard("422"), bounded).unwrap().count, Some(1));
+    assert_eq!(rig.peek_ids("channel=billing&state=dead"), [1, 2]);
+}
