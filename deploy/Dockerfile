@@ -1,7 +1,7 @@
 # A node: the program, its libraries and nothing else. At the root of the repository, with BuildKit (Docker's default
 # since version 23):
 #   export NSQUORUM_COMMIT=$(git rev-parse HEAD)
-#   docker build -f deploy/Dockerfile --build-arg NSQUORUM_COMMIT -t registry.example/nsquorum:0.6.0 .
+#   docker build -f deploy/Dockerfile --build-arg NSQUORUM_COMMIT -t registry.example/nsquorum:0.7.0 .
 # The symbols that belong to it, for debuggers:
 #   docker build -f deploy/Dockerfile --build-arg NSQUORUM_COMMIT --target symbols --output . .
 FROM rust:1.95-bookworm AS build

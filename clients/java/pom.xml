@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>nsquorum</groupId>
   <artifactId>nsquorum</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <name>nsquorum</name>
   <description>A producer, a worker and a JUnit 5 extension for the nsquorum message queue</description>
   <licenses>

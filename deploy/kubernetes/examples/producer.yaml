@@ -23,7 +23,7 @@ spec:
       initContainers:
       - name: forward
         restartPolicy: Always # a native sidecar: it starts before the producer, and stops after it
-        image: registry.example/nsquorum:0.6.0
+        image: registry.example/nsquorum:0.7.0
         args:
         - serve
         - --data-path=/data

@@ -1,6 +1,6 @@
 # What only you can know, in the file settings.env beside this one. `kubectl apply` fails while a line is missing.
 #
-#   image=registry.example/nsquorum:0.6.0     where the nodes of Kubernetes get the image
+#   image=registry.example/nsquorum:0.7.0     where the nodes of Kubernetes get the image
 #   storageClass=standard                     for the volumes; `kubectl get storageclass` lists them
 #   storageSize=100Gi                         of each volume; every node of nsquorum keeps all messages
 #   secret=...                                encrypts what nodes say to each other, and keeps others out:
