@@ -27,6 +27,12 @@ export const closest = (event, selector) => (event.target instanceof Element ? e
 /** @param {Node} node */
 const keyOf = (node) => (node instanceof Element ? (node.getAttribute("data-key") ?? node.id) : "");
 
+/**
+ * A form's field named `contains` hides the form's own method.
+ * @param {Node} node
+ */
+const hasFocus = (node) => Node.prototype.contains.call(node, document.activeElement);
+
 /** @param {Node} node */
 function isSelected(node) {
   const selection = getSelection();
@@ -76,7 +82,7 @@ function patchChildren(old, fresh) {
   });
   for (const rest of unused.values()) rest.forEach((child) => child.remove());
 
-  const isInUse = old.matches(":hover") || old.contains(document.activeElement) || isSelected(old);
+  const isInUse = old.matches(":hover") || hasFocus(old) || isSelected(old);
   if (old.nodeName === "TBODY" && isInUse) {
     // Rows keep their order under the pointer. Additional ones come last.
     old.append(...wanted.filter((row) => row.parentNode !== old));
@@ -85,7 +91,7 @@ function patchChildren(old, fresh) {
   // Moving a node would take its focus, so the others move around it.
   let next = old.firstChild;
   for (const child of wanted) {
-    if (child === next || child.contains(document.activeElement)) next = child.nextSibling;
+    if (child === next || hasFocus(child)) next = child.nextSibling;
     else old.insertBefore(child, next);
   }
 }
