@@ -20,10 +20,15 @@ async function open(tab, kind, within = "main") {
   await page.locator("dialog[open]").waitFor();
 }
 
+async function openByLabel(tab, name) {
+  await tab.press(tab.page.getByRole("button", { name }));
+  await tab.page.locator("dialog[open]").waitFor();
+}
+
 /** `confirm` is the name that the dialog must ask for. */
 async function submit(tab, { fields = {}, confirm, label } = {}) {
   const dialog = tab.page.getByRole("dialog");
-  for (const [name, value] of Object.entries(fields)) await dialog.getByLabel(name, { exact: true }).fill(value);
+  for (const [name, value] of Object.entries(fields)) await tab.field(name).fill(value);
   if (label) await tab.sees(label, "#send");
   if (confirm) {
     await dialog.locator("#confirm").fill("wrong");
@@ -60,7 +65,7 @@ async function onTopic({ tab, cluster }) {
   await act(tab, "create_channel", { fields: { Name: "work" } });
 
   await open(tab, "configure_topic");
-  await tab.page.getByLabel("keep").fill("for ever");
+  await tab.field("keep").fill("for ever");
   await tab.sees("INVALID_SETTING", ".refusal");
   await tab.checkAll();
   await submit(tab, { fields: { keep: "1h", protect: "on" } });
@@ -199,5 +204,6 @@ async function noneIsLeftOut({ cluster }) {
 }
 
 module.exports = {
-  act, noneIsLeftOut, onChannel, onClient, onDeadLetters, onNode, onReplicas, onTopic, open, submit, untilChannel,
+  act, noneIsLeftOut, onChannel, onClient, onDeadLetters, onNode, onReplicas, onTopic, open, openByLabel, submit,
+  untilChannel,
 };

@@ -45,6 +45,31 @@ class Tab {
     return this.page.locator(selector).filter({ hasText: text }).first().waitFor();
   }
 
+  /** The dialog's field with this name, whatever is said below it. */
+  field(name) {
+    return this.page.locator(`dialog label:has(> span:text-is("${name}")) input`);
+  }
+
+  /** Presses Tab until the element has the focus. */
+  async tabTo(locator) {
+    const stops = await this.page.locator("a, button, input, select, [tabindex]").count();
+    for (let stop = 0; stop <= stops; stop++) {
+      if (await locator.evaluate((element) => element === document.activeElement)) return;
+      await this.page.keyboard.press("Tab");
+    }
+    assert.fail(`Tab does not lead to ${locator}`);
+  }
+
+  /** Whether all of the element is on the screen, and nothing clips or covers its ends. */
+  isInSight(locator) {
+    return locator.evaluate((element) => {
+      const corners = ({ left, right, top, bottom }) => [[left + 3, top + 3], [right - 3, bottom - 3]];
+      const points = Array.from(element.getClientRects()).flatMap(corners);
+      const isWhole = points.length > 0 && element.scrollWidth <= element.clientWidth;
+      return isWhole && points.every((point) => element.contains(document.elementFromPoint(...point)));
+    });
+  }
+
   /** Presses Enter on an element, as a user without a mouse does. */
   async press(locator) {
     await locator.focus();

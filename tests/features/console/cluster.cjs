@@ -1,5 +1,5 @@
-// Three real nodes on loopback, in a temporary directory that goes with this process.
-const { spawn } = require("node:child_process");
+// Real nodes on loopback, in a temporary directory that goes with this process.
+const { execFile, spawn } = require("node:child_process");
 const crypto = require("node:crypto");
 const { once } = require("node:events");
 const fs = require("node:fs");
@@ -7,6 +7,7 @@ const os = require("node:os");
 const path = require("node:path");
 const readline = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
+const { promisify } = require("node:util");
 
 const PATIENCE_MS = 60000;
 const NAMES = ["queue1", "queue2", "queue3"];
@@ -49,29 +50,29 @@ async function claimPorts(nodes) {
 }
 
 class Cluster {
-  static async start(binary, settings = {}) {
-    const cluster = new Cluster(binary, await claimPorts(NAMES.length), settings);
+  /** `settings` are further flags of all nodes, and `env` further variables. */
+  static async start(binary, settings = {}, { size = NAMES.length, env = {} } = {}) {
+    const cluster = new Cluster(binary, await claimPorts(size), settings, { size, env });
     await Promise.all(cluster.nodes.map((node) => cluster.startNode(node)));
     await cluster.untilState("ok");
     return cluster;
   }
 
-  constructor(binary, ports, settings) {
+  constructor(binary, ports, settings, { size, env }) {
     this.binary = binary;
     this.ports = ports;
     this.settings = settings;
+    this.env = { ...process.env, ...env };
     this.dir = fs.mkdtempSync(path.join(os.tmpdir(), "nsquorum-console-"));
-    this.nodes = NAMES.map((name, place) => {
-      const [tcp, http, peer] = [0, 1, 20].map((offset) => ports.base + 100 * place + offset);
-      return { name, tcp, http, peer, zone: `zone-${"abc"[place]}`, url: `http://127.0.0.1:${http}` };
+    this.nodes = NAMES.slice(0, size).map((name, place) => {
+      const [tcp, http, https, peer] = [0, 1, 2, 20].map((offset) => ports.base + 100 * place + offset);
+      return { name, tcp, http, https, peer, zone: `zone-${"abc"[place]}`, url: `http://127.0.0.1:${http}` };
     });
     this.tokens = {};
-    const entries = Object.entries(ROLES).map(([name, role]) => {
-      this.tokens[role] = crypto.randomBytes(24).toString("hex");
-      const hash = crypto.createHash("sha256").update(this.tokens[role]).digest("hex");
-      return `${name} ${role} ${hash} ${role === "team" ? TEAM_RIGHTS : ""}\n`;
-    });
-    fs.writeFileSync(path.join(this.dir, "tokens"), entries.join(""), { mode: 0o600 });
+    this.accounts = new Map();
+    for (const [name, role] of Object.entries(ROLES)) {
+      this.tokens[role] = this.addAccount(name, role, role === "team" ? TEAM_RIGHTS : "");
+    }
     fs.writeFileSync(path.join(this.dir, "secret"), crypto.randomBytes(24).toString("hex"), { mode: 0o600 });
     for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
     process.once("exit", () => {
@@ -80,8 +81,27 @@ class Cluster {
     });
   }
 
-  /** Waits until the node answers this route. */
-  async startNode(node, route = "/api/v1/me") {
+  /** Returns its token. Running nodes take a moment to read it. */
+  addAccount(name, role, rights = "") {
+    const token = crypto.randomBytes(24).toString("hex");
+    this.accounts.set(name, `${name} ${role} ${crypto.createHash("sha256").update(token).digest("hex")} ${rights}\n`);
+    this.writeAccounts();
+    return token;
+  }
+
+  revoke(name) {
+    this.accounts.delete(name);
+    this.writeAccounts();
+  }
+
+  writeAccounts() {
+    const file = path.join(this.dir, "tokens");
+    fs.writeFileSync(`${file}.new`, [...this.accounts.values()].join(""), { mode: 0o600 });
+    fs.renameSync(`${file}.new`, file);
+  }
+
+  /** Waits until the node answers this route. `own` are flags for this start only. */
+  async startNode(node, route = "/api/v1/me", own = {}) {
     const settings = {
       "data-path": path.join(this.dir, node.name),
       "node-name": node.name,
@@ -89,7 +109,7 @@ class Cluster {
       "tcp-address": `127.0.0.1:${node.tcp}`,
       "http-address": `127.0.0.1:${node.http}`,
       "peer-address": `127.0.0.1:${node.peer}`,
-      "https-address": "",
+      "https-address": `127.0.0.1:${node.https}`,
       "lookup-http-address": "",
       "lookup-tcp-address": "",
       "broadcast-address": "127.0.0.1",
@@ -104,11 +124,12 @@ class Cluster {
       "disk-refuse-publishes-below": "64MiB",
       "disk-refuse-all-below": "32MiB",
       ...this.settings,
+      ...own,
     };
     fs.mkdirSync(settings["data-path"], { recursive: true });
     const log = fs.openSync(path.join(this.dir, `${node.name}.log`), "a");
     const flags = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
-    node.process = spawn(this.binary, ["serve", ...flags], { stdio: ["ignore", log, log] });
+    node.process = spawn(this.binary, ["serve", ...flags], { env: this.env, stdio: ["ignore", log, log] });
     fs.closeSync(log);
     node.mayExit = false;
     node.process.once("exit", (code, signal) => {
@@ -139,7 +160,15 @@ class Cluster {
   }
 
   logTails() {
-    return NAMES.map((name) => `--- ${name}\n${this.log(name).slice(-2000)}`).join("\n");
+    return this.nodes.map(({ name }) => `--- ${name}\n${this.log(name).slice(-2000)}`).join("\n");
+  }
+
+  /** Runs nsquorum in the cluster's directory, as an operator at the first node. Returns what it prints. */
+  async command(...args) {
+    const tokenFile = path.join(this.dir, "operator");
+    fs.writeFileSync(tokenFile, this.tokens.operator, { mode: 0o600 });
+    const env = { ...this.env, NSQUORUM_SERVER: this.nodes[0].url, NSQUORUM_TOKEN_FILE: tokenFile };
+    return (await promisify(execFile)(path.resolve(this.binary), args, { cwd: this.dir, env })).stdout;
   }
 
   /** Asks the first node, as an operator. */

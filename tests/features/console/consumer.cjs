@@ -20,8 +20,9 @@ function connect(node, name, agent = "go-nsq/1.1.0") {
 }
 
 /** `answer` gets a body and gives "FIN", "REQ", or nothing to hold the message; also through a promise. */
-function consume(node, { topic, channel, name, agent, ready = 20, answer = () => "FIN" }) {
+function consume(node, { topic, channel, name, agent, token, ready = 20, answer = () => "FIN" }) {
   const socket = connect(node, name, agent);
+  if (token) socket.write(Buffer.concat([Buffer.from("AUTH\n"), sized(token)]));
   socket.write(`SUB ${topic} ${channel}\nRDY ${ready}\n`);
 
   async function handle(frame) {

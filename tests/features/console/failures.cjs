@@ -1,22 +1,16 @@
 // Messages that fail, producers that are refused, and a cluster that lacks its majority or its audit trail.
 const assert = require("node:assert/strict");
 
-const { act, open, submit, untilChannel } = require("./actions.cjs");
+const { act, open, openByLabel, submit, untilChannel } = require("./actions.cjs");
 const { until } = require("./cluster.cjs");
 const { connect, sized } = require("./consumer.cjs");
-const { createTopic, fail, hostile, shown } = require("./workload.cjs");
+const { createTopic, fail, hostile, idsIn, shown } = require("./workload.cjs");
 
-/** A group has # for each number of its reasons. */
-const HOSTILE_KIND = shown("why").replace("(1)", "(#)").replace("[2J", "[#J");
 const topic = "charges";
 const CARDS = { topic, channel: "cards" };
 const MAILER = { topic: "reminders", channel: "mailer" };
 /** More than a page shows. */
 const DECLINED = 52;
-
-async function idsIn(cluster, channel, state) {
-  return (await cluster.get("messages", { ...channel, state, limit: 1000 })).messages.map(({ id }) => id);
-}
 
 async function untilIds(cluster, channel, state, ids) {
   await until(`exactly these are ${state}: ${ids}`, async () => `${await idsIn(cluster, channel, state)}` === `${ids}`);
@@ -26,11 +20,6 @@ async function untilIds(cluster, channel, state, ids) {
 async function bury(cluster, bodies, reason) {
   for (const body of bodies) await cluster.publish({ topic, "header.note": hostile("note") }, body);
   return fail(cluster, CARDS, bodies.length, { action: "bury", reason });
-}
-
-async function openByLabel(tab, name) {
-  await tab.press(tab.page.getByRole("button", { name }));
-  await tab.page.locator("dialog[open]").waitFor();
 }
 
 const chooseReason = (tab, hasText) => tab.follow(tab.page.locator(".reason").filter({ hasText }));
@@ -45,12 +34,12 @@ async function reasons(world) {
   });
   await tab.go("dead", CARDS);
   assert.deepEqual(await tab.page.locator(".reason > :last-child").allInnerTexts(), ["58", "52", "4", "2"]);
-  await chooseReason(tab, "Buried");
+  await chooseReason(tab, "(no reason known)");
   assert.deepEqual(await tab.page.locator(".subject").allInnerTexts(), ["one", "two", "three", "four"]);
-  await chooseReason(tab, HOSTILE_KIND);
+  await chooseReason(tab, shown("why"));
   assert.deepEqual(await tab.page.locator(".subject").allInnerTexts(), ["euro", "dollar"]);
   assert.ok(!tab.page.url().includes("onerror"), "proxies would log the reason");
-  await tab.sees(HOSTILE_KIND, ".reason[aria-current]");
+  await tab.sees(shown("why"), ".reason[aria-current]");
   for (const part of [".letter", ".reading"]) await tab.sees(shown("why"), part);
   await tab.checkAll();
   await tab.go("message", { topic, id: letters.hostile[0] });
@@ -94,11 +83,20 @@ async function tickedLetters({ tab, cluster, letters }) {
 async function filteredLetters({ tab, cluster, letters }) {
   const [one, , three] = letters.plain;
   await tab.go("dead", CARDS);
-  await tab.page.getByLabel("Contains").fill("euro");
-  await tab.follow(tab.page.getByLabel("Contains"));
-  await chooseReason(tab, HOSTILE_KIND);
-  await openByLabel(tab, /^Discard .*\b1\b/);
+  await chooseReason(tab, shown("why"));
+  await tab.page.getByLabel("Body or key has").fill("euro");
+  await tab.follow(tab.page.getByLabel("Body or key has"));
+  assert.deepEqual(await tab.page.locator(".subject").allInnerTexts(), ["euro"]);
+  await openByLabel(tab, "Discard those found…");
+  await tab.sees("The text is in the body of 1.", "dialog");
   await submit(tab, { fields: { Reason: "cancelled" }, label: "Discard 1 ", confirm: "cards" });
+
+  // Neither field looks where the other does.
+  for (const filter of [{ match: "euro" }, { contains: "declined" }]) {
+    await tab.go("dead", { ...CARDS, ...filter });
+    await tab.sees("No dead letter fits");
+    assert.equal(await tab.page.getByRole("button", { name: /^(Discard|Redrive)/ }).count(), 0);
+  }
 
   // The action reaches beyond the page, but not a letter that dies after the preview.
   await tab.go("dead", { ...CARDS, match: "declined" });

@@ -31,7 +31,7 @@ async function byKey(world) {
   await tab.press(control(tab, "Search further"));
   await tab.sees(newestFirst[PAGE], "td");
   await tab.page.keyboard.press("Enter");
-  await tab.sees("Searched everything");
+  await tab.sees("Searched all that is stored");
   assert.deepEqual(await listed(tab), newestFirst);
   await tab.checkText();
 }
@@ -67,7 +67,7 @@ async function stopAndInterruption({ tab, newestFirst }) {
   await pages.release();
   await tab.sees(`${COUNT - 2 * PAGE} older messages left`);
   await button.click();
-  await tab.sees(`Searched everything: ${COUNT} messages`);
+  await tab.sees(`Searched all that is stored: ${COUNT} messages`);
   assert.deepEqual(await listed(tab), newestFirst);
   await tab.checkText();
 }
@@ -87,7 +87,7 @@ async function longSearch({ tab, cluster }) {
     await tab.sees("there may be more");
     assert.doesNotMatch(await tab.page.locator("main").innerText(), /found/i);
     await pages.release();
-    await tab.sees(`Searched everything: ${(BATCHES * BATCH + 1).toLocaleString("en")} messages`);
+    await tab.sees(`Searched all that is stored: ${(BATCHES * BATCH + 1).toLocaleString("en")} messages`);
     assert.deepEqual(await listed(tab), ids);
     assert.equal(await tab.page.getByText("No message was found").count(), 1 - ids.length);
     await tab.checkAll();

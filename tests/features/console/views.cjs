@@ -56,7 +56,7 @@ async function emptyViews(tab) {
   for (const [view, command] of [
     ["", "nsquorum channel create"],
     ["problems", "nsquorum doctor"],
-    ["dead", "max_attempts=5"],
+    ["dead", "channel set TOPIC CHANNEL max_attempts=30"],
     ["clients", "nsquorum peek"],
   ]) {
     await tab.go(view);

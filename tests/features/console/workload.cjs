@@ -11,6 +11,8 @@ const shown = (field) => `${field}"'><img src=x onerror=alert(1)>U+001B[2JU+202E
 
 const BILLING = { topic: "invoices", channel: "billing" };
 const DEAD_LETTERS = 5;
+const RECEIVED_MAX = 100;
+const BATCH_BYTES_MAX = 4 << 20;
 
 async function createTopic(cluster, topic, channels, settings) {
   await cluster.act({ kind: "create_topic", topic });
@@ -18,12 +20,31 @@ async function createTopic(cluster, topic, channels, settings) {
   for (const channel of channels) await cluster.act({ kind: "create_channel", topic, channel });
 }
 
+/** Makes a topic whose one channel has dead letters and takes workers over HTTP. Returns the names of both. */
+async function createQueue(cluster, topic, settings = {}) {
+  await createTopic(cluster, topic, ["work"], { max_attempts: "3", http_receive: "on", ...settings });
+  return { topic, channel: "work" };
+}
+
+async function publishMany(cluster, topic, count, body) {
+  const perBatch = Math.floor(BATCH_BYTES_MAX / (body.length + 1));
+  for (let left = count; left > 0; left -= perBatch) {
+    await cluster.request("/mpub", { topic }, { method: "POST", body: `${body}\n`.repeat(Math.min(left, perBatch)) });
+  }
+}
+
+/** Makes `count` dead letters in a channel in which nothing else waits. Returns their ids. */
+async function buryMany(cluster, channel, count, reason, body = "an invoice") {
+  await publishMany(cluster, channel.topic, count, body);
+  return fail(cluster, channel, count, { action: "bury", reason });
+}
+
 /** Receives `count` messages over HTTP, and settles each with `outcome`. Returns their ids. */
 async function fail(cluster, channel, count, outcome) {
   const post = async (route, query, body) => (await cluster.request(route, query, { method: "POST", body })).json();
   const ids = [];
   while (ids.length < count) {
-    const { messages } = await post("/receive", { ...channel, count: count - ids.length });
+    const { messages } = await post("/receive", { ...channel, count: Math.min(count - ids.length, RECEIVED_MAX) });
     if (messages.length === 0) throw new Error(`only ${ids.length} of ${count} messages came`);
     await post("/settle", channel, JSON.stringify({ items: messages.map(({ receipt }) => ({ receipt, ...outcome })) }));
     ids.push(...messages.map(({ id }) => id));
@@ -70,4 +91,16 @@ async function publishForEver(cluster) {
   }
 }
 
-module.exports = { BILLING, DEAD_LETTERS, createTopic, fail, fill, hostile, shown };
+async function idsIn(cluster, channel, state) {
+  const ids = [];
+  for (let from = "begin"; from; ) {
+    const { messages, next } = await cluster.get("messages", { ...channel, state, from, limit: 1000 });
+    ids.push(...messages.map(({ id }) => id));
+    from = next;
+  }
+  return ids;
+}
+
+module.exports = {
+  BILLING, DEAD_LETTERS, buryMany, createQueue, createTopic, fail, fill, hostile, idsIn, publishMany, shown,
+};
