@@ -37,6 +37,7 @@ async function drained({ tab, cluster }) {
   await tab.go("nodes");
   await act(tab, "drain_node", { within });
   await tab.sees("Draining", within);
+  await tab.sees("No job is running", '[data-key="Jobs"]');
   assert.doesNotMatch(await tab.page.locator("main").innerText(), /no node drained/);
   await act(tab, "undrain_node", { within });
   await tab.sees("Up", `${within} .head`);
@@ -63,6 +64,7 @@ async function weaker({ browser, tab, cluster }) {
   await tab.sees("Up", `${cardOf(node)} .head`);
 }
 
+/** It leaves the cluster with two nodes. */
 async function bannerWithTls({ browser, cluster }) {
   const [first, second, victim] = cluster.nodes;
   const secure = (node) => `https://127.0.0.1:${node.https}`;
@@ -76,6 +78,7 @@ async function bannerWithTls({ browser, cluster }) {
   assert.deepEqual(targets, [first, second].map((node) => `${secure(node)}/console/`));
   await tab.follow(links.first());
   await tab.sees("payments", "#state");
+  await cluster.untilState("degraded");
 }
 
 /** It leaves the cluster with one node. */

@@ -10,11 +10,12 @@ const BODY = "salary of 4,711 euros";
 
 /** A tab of a new account. */
 async function signedIn({ browser, cluster }, ...account) {
-  const headers = { authorization: `Bearer ${cluster.addAccount(...account)}` };
+  const token = cluster.addAccount(...account);
+  const headers = { authorization: `Bearer ${token}` };
   const [node] = cluster.nodes;
   await until("the node knows the account", async () => (await fetch(`${node.url}/api/v1/me`, { headers })).ok);
   const tab = await Tab.open(browser, node);
-  await tab.signIn(headers.authorization.split(" ")[1]);
+  await tab.signIn(token);
   return tab;
 }
 
@@ -99,13 +100,15 @@ async function oneRole({ browser, cluster }) {
 
 async function auditingTeam(world) {
   const { topic } = await createQueue(world.cluster, "orders");
-  const auditor = await signedIn(world, "auditor", "team", "read=audit read=orders");
+  const [auditor, team] = await Promise.all([
+    signedIn(world, "auditor", "team", "read=audit read=orders"),
+    signedIn(world, "shop", "team", "read=orders"),
+  ]);
   await auditor.go("topic", { topic, tab: "audit" });
   await auditor.sees("Create orders / work", "tbody");
   await auditor.checkText();
 
   // Without that right only the tab is refused.
-  const team = await signedIn(world, "shop", "team", "read=orders");
   await team.go("topic", { topic, tab: "audit" });
   await team.sees(topic, "h1");
   await team.sees("ROLE_TOO_LOW");

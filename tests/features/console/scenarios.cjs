@@ -1,5 +1,5 @@
-// Scenarios that need nothing from each other. Arguments: the nsquorum binary, Chromium, and optionally parts of the
-// names of those that should run.
+// Scenarios that need nothing from each other; the last ones leave nodes dead. Arguments: the nsquorum binary,
+// Chromium, and optionally parts of the names of those that should run.
 const path = require("node:path");
 
 const { Tab, WIDE, launch } = require("./browser.cjs");

@@ -7,7 +7,6 @@ const { consume } = require("./consumer.cjs");
 const { createQueue, createTopic, fail, idsIn, publishMany } = require("./workload.cjs");
 
 const ORDERED = { order_key: "given", order: "on", keep: "1h" };
-const FINISH = { action: "finish" };
 
 const fact = (name) => `dt:text-is("${name}") + dd`;
 const textOf = (tab, selector) => tab.page.locator(selector).innerText();
@@ -26,7 +25,7 @@ async function park(cluster, queue) {
 async function searchReach({ tab, cluster }) {
   const queue = await createQueue(cluster, "booked");
   await cluster.publish({ topic: queue.topic }, "invoice RE-4711");
-  await fail(cluster, queue, 1, FINISH);
+  await fail(cluster, queue, 1, { action: "finish" });
   const warning = "finished messages are found only while their topics keep them";
   const query = { q: "RE-4711", topic: queue.topic };
   await until("the topic has dropped it", async () => (await cluster.get("find", query)).hits.length === 0);
@@ -121,11 +120,15 @@ async function retrying({ tab, cluster }) {
 }
 
 async function lastFinish({ tab, cluster }) {
-  const queue = await createQueue(cluster, "fresh");
+  const queue = { topic: "fresh", channel: "work" };
+  await createTopic(cluster, queue.topic, []);
   await publishMany(cluster, queue.topic, 3, "an invoice");
-  await fail(cluster, queue, 3, FINISH);
+  // It makes the channel, and is done before the channel's first figures.
+  const consumer = consume(cluster.nodes[0], { ...queue, name: "quick", token: cluster.tokens.operator });
+  await until("all are finished", async () => (await idsIn(cluster, queue)).length === 0);
   await tab.go("channel", queue);
   await tab.sees(/\d\d:\d\d:\d\d.* ago/s, fact("Last finish"));
+  consumer.destroy();
 }
 
 async function exists({ tab, cluster }) {

@@ -91,10 +91,11 @@ async function publishForEver(cluster) {
   }
 }
 
+/** Without a state, all unfinished messages. */
 async function idsIn(cluster, channel, state) {
   const ids = [];
   for (let from = "begin"; from; ) {
-    const { messages, next } = await cluster.get("messages", { ...channel, state, from, limit: 1000 });
+    const { messages, next } = await cluster.get("messages", { ...channel, ...(state && { state }), from, limit: 1000 });
     ids.push(...messages.map(({ id }) => id));
     from = next;
   }
