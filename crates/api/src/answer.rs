@@ -248,6 +248,13 @@ pub struct Message {
 }
 
 impl Message {
+    /// The consumer's reason, unless the message has since died of a timeout or a disconnect.
+    pub fn last_reason(&self) -> Option<&str> {
+        let failure = self.failure.as_ref()?;
+        let is_later = |death: &Death| matches!(&*death.cause, "timeout" | "disconnect") && death.time > failure.time;
+        (!self.death.as_ref().is_some_and(is_later)).then_some(&failure.reason)
+    }
+
     /// Where it has the text, for people: the first of its keys, its headers' values and its body that does.
     pub fn place_of(&self, wanted: &SearchText) -> Option<&'static str> {
         let has_it = |text: &String| wanted.is_in_key(text.as_bytes());

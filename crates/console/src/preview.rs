@@ -19,6 +19,7 @@ use crate::widgets::inline::{Line, button, code, copy, dim, prose};
 
 /// A command may name a thousand messages. The button copies all of it.
 const COMMAND_CHARS_MAX: usize = 400;
+const NONE_SELECTED: &str = "No dead letter is selected.";
 
 #[derive(Default, Template)]
 #[template(path = "preview.html", whitespace = "minimize")]
@@ -93,6 +94,9 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
             .push(Field::checkbox("unaudited", label, query.text("unaudited")));
     }
     match outcome {
+        Some(Ok(outcome)) if action.matching.is_some() && outcome.count == Some(0) => {
+            dialog.effect = dim(NONE_SELECTED);
+        }
         Some(Ok(outcome)) => {
             let key = dedup_key_of(&action, source).await;
             dialog.offer(action, outcome);
@@ -230,7 +234,7 @@ fn missing_input(query: &Query, action: &Action) -> Option<&'static str> {
             "Change a value. An empty value removes the setting."
         }
         Kind::SetReplicas if action.count.is_none() => "Say how many replicas the topic should have.",
-        _ if action.ids.as_ref().is_some_and(Vec::is_empty) => "No dead letter is selected.",
+        _ if action.ids.as_ref().is_some_and(Vec::is_empty) => NONE_SELECTED,
         // A mistyped count must not mean all dead letters.
         _ if action.count.is_none() && !query.text("count").is_empty() => "The count must be a whole number.",
         _ => return None,

@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::figures::no_channel;
 use super::messages::{channel_name, topic_name};
-use super::previews::{described, waits};
+use super::previews::{described, leaves_fair_without_order, waits};
 use super::{answer, invalid, refused, to_bytes};
 use crate::admin::Admin;
 use crate::change::status_of;
@@ -221,8 +221,8 @@ impl Admin {
             let name = action.channel.as_ref().or(action.topic.as_ref());
             label = format!("Keep {}, which exists already", name.map_or("it", String::as_str));
             effect = "Nothing changes.".to_owned();
-        } else if action.kind == Kind::Seek && action.dry_run {
-            effect += &self.waits_after_seek(&action).await.unwrap_or_default();
+        } else if action.dry_run {
+            effect += &self.caution_from_state(&action).await.unwrap_or_default();
         }
         let as_of = details.as_of.map(|bound| bound.to_string());
         let bound = as_of.clone().filter(|_| action.dry_run && takes_bound(&change));
@@ -252,12 +252,17 @@ impl Admin {
         }
     }
 
-    async fn waits_after_seek(&self, action: &Action) -> Option<String> {
+    /// The sentences of a preview that follow from the topic's present state.
+    async fn caution_from_state(&self, action: &Action) -> Option<String> {
         let topic = action.topic.as_ref()?;
-        self.monitor.refresh(topic).await;
-        let snapshot = self.monitor.snapshot().await.ok()?;
-        let (channel, _) = snapshot.channel(topic, action.channel.as_ref()?)?;
-        Some(waits(snapshot.topic(topic).ok()?.0, channel))
+        if action.kind == Kind::Seek {
+            let (snapshot, ..) = self.monitor.fetch(Some(topic), None).await.ok()?;
+            let (channel, _) = snapshot.channel(topic, action.channel.as_ref()?)?;
+            return Some(waits(snapshot.topic(topic).ok()?.0, channel));
+        }
+        let changes_turns = action.settings.contains_key("fair") || action.settings.contains_key("order");
+        let is_idle = changes_turns && leaves_fair_without_order(action, self.settings_of(topic).await.as_ref());
+        is_idle.then(|| " fair=on does nothing on a channel without order=on.".to_owned())
     }
 
     async fn node_id(&self, name: String) -> Result<NodeId, Error> {

@@ -1,7 +1,7 @@
 //! What an action does, in words.
 
 use nsquorum_api::v1::{Action, ActionKind as Kind, Channel, Topic};
-use nsquorum_api::{Effect, GROUP_PREFIX};
+use nsquorum_api::{Effect, GROUP_PREFIX, SettingValues, TopicSettings};
 use nsquorum_display::{counted, number, visible};
 
 /// Its label, what follows from it, and the name to type first.
@@ -19,6 +19,23 @@ pub(super) fn described(action: &Action, effect: &Effect) -> (String, String, Op
     (label, words, confirm.map(text))
 }
 
+/// Whether a change of settings leaves a channel with `fair=on` and without `order=on`.
+pub(super) fn leaves_fair_without_order(action: &Action, present: Option<&TopicSettings>) -> bool {
+    let of_topic = present.map(|all| &all.settings);
+    let is_idle = |of_channel: Option<&SettingValues>| {
+        let is_on = |name: &str| match action.settings.get(name) {
+            Some(new) => new == "on",
+            None => of_channel.and_then(|values| values.get(name)?.as_deref()) == Some("on"),
+        };
+        is_on("fair") && !is_on("order")
+    };
+    match (&action.channel, present) {
+        (Some(name), Some(all)) => is_idle(all.channels.get(name).or(of_topic)),
+        (None, Some(all)) if !all.channels.is_empty() => all.channels.values().map(Some).any(is_idle),
+        _ => is_idle(of_topic),
+    }
+}
+
 /// Which of a channel's messages do not come at once after a seek.
 pub(super) fn waits(topic: &Topic, channel: &Channel) -> String {
     let has_dead_letters = channel.dead > channel.given_up;
@@ -31,7 +48,8 @@ pub(super) fn waits(topic: &Topic, channel: &Channel) -> String {
         (channel.deferred > Some(0), " Deferred messages wait for their time."),
         (
             has_dead_letters,
-            " Dead letters before that place stay dead. With order=on, later messages of their keys wait behind them.",
+            " Dead letters from that place on come again. Earlier ones stay dead, and with order=on, later messages of \
+             their keys wait behind them.",
         ),
     ];
     let fitting = sentences.into_iter().filter(|(fits, _)| *fits);
@@ -121,10 +139,6 @@ fn settings(action: &Action, effect: &Effect) -> String {
     sentences.push("What is missing is created.".to_owned());
     sentences.extend(effect.start_of_new_channels());
     sentences.extend(effect.key_cautions());
-    let is_on = |name| action.settings.get(name).is_some_and(|value| value == "on");
-    if is_on("fair") && !is_on("order") {
-        sentences.push("fair=on does nothing on a channel without order=on.".to_owned());
-    }
     if action.force && action.settings.contains_key("order_key") {
         sentences.push("Under another order_key, later messages can overtake earlier ones.".to_owned());
     }

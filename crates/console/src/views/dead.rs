@@ -73,6 +73,8 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     let trail = context.get(GetAudit {
         topic: Some(topic.to_owned()),
         channel: Some(name.to_owned()),
+        // Each view of this page is a record too.
+        changes: Some(true),
         limit: Some(AUDIT_RECORDS_SHOWN),
         ..GetAudit::default()
     });
@@ -98,7 +100,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
             query.text("contains"),
         ),
     ])];
-    if !query.text("why").is_empty() && matching.is_none() {
+    if is_group_gone(context, matching.as_deref()) {
         list.push(Block::Row(
             "bar",
             dim("That group has no dead letters any more. These are the others."),
@@ -111,8 +113,9 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         Err(failure) if !parts::is_refusal(&failure) => list.push(parts::failed(&failure)),
         Err(failure) => return Err(failure),
         Ok(letters) => {
+            let named = named_letter(context, matching.clone(), &letters).await?;
             tools = self::tools(context, &channel, matching, &letters).await?;
-            reading = fill(context, &letters, &mut list).await;
+            reading = fill(context, &letters, named.as_ref(), &mut list).await;
         }
     }
     let layout = if reading.is_some() { "mail" } else { "" };
@@ -138,34 +141,64 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     })
 }
 
-/// The page that the URL asks for, or else one that begins with the letter that it names.
+fn is_group_gone(context: &Context<'_>, matching: Option<&str>) -> bool {
+    !context.query.text("why").is_empty() && matching.is_none()
+}
+
+/// The page that the URL asks for, or the first page if an action has taken all letters of that one.
 async fn page(context: &Context<'_>, matching: Option<String>) -> Result<Messages, Failure> {
-    let query = &context.query;
-    let from = |from| GetMessages {
-        from,
-        ..letters::wanted(query, matching.clone(), LETTERS_SHOWN)
+    let first_page = letters::wanted(&context.query, matching, LETTERS_SHOWN);
+    let from = context.query.get("from");
+    if from.is_some() && !is_group_gone(context, first_page.matching.as_deref()) {
+        let wanted = GetMessages {
+            from,
+            ..first_page.clone()
+        };
+        let page = context.get(wanted).await?;
+        if !page.messages.is_empty() || page.next.is_some() {
+            return Ok(page);
+        }
+    }
+    context.get(first_page).await
+}
+
+/// The letter that the URL names, if it fits the filter. It may be on another page.
+async fn named_letter(
+    context: &Context<'_>,
+    matching: Option<String>,
+    page: &Messages,
+) -> Result<Option<Message>, Failure> {
+    let Some(id) = context.query.get::<Id>("id") else {
+        return Ok(None);
     };
-    let page = context.get(from(query.get("from"))).await?;
-    let has = |page: &Messages, id| page.messages.iter().any(|letter| letter.id == id);
-    let Some(id) = query.get::<Id>("id").filter(|id| !has(&page, *id)) else {
-        return Ok(page);
+    if let Some(letter) = page.messages.iter().find(|letter| letter.id == id) {
+        return Ok(Some(letter.clone()));
+    }
+    let wanted = GetMessages {
+        from: Some(id.to_string()),
+        ..letters::wanted(&context.query, matching, 1)
     };
-    let other = context.get(from(Some(id.to_string()))).await?;
-    Ok(if has(&other, id) { other } else { page })
+    let found = context.get(wanted).await?.messages;
+    Ok(found.into_iter().find(|letter| letter.id == id))
 }
 
 /// Adds the letters to their card. Returns the card of the open one.
-async fn fill(context: &Context<'_>, letters: &Messages, list: &mut Vec<Block>) -> Option<Block> {
-    let named = context.query.get::<Id>("id");
-    let wanted = letters.messages.iter().find(|letter| Some(letter.id) == named);
-    if let Some(id) = named.filter(|_| wanted.is_none()) {
+async fn fill(
+    context: &Context<'_>,
+    letters: &Messages,
+    named: Option<&Message>,
+    list: &mut Vec<Block>,
+) -> Option<Block> {
+    if named.is_none()
+        && let Some(id) = context.query.get::<Id>("id")
+    {
         let name = parts::message_link(context.query.text("topic"), id);
         list.push(Block::Row(
             "bar row",
             name + dim("is not among these dead letters any more."),
         ));
     }
-    let Some(open) = wanted.or(letters.messages.first()) else {
+    let Some(open) = named.or(letters.messages.first()) else {
         list.push(messages::unfinished(letters).unwrap_or_else(|| Block::Row("bar", dim("No dead letter fits."))));
         list.push(messages::pager(context, letters));
         return None;
@@ -309,11 +342,7 @@ fn letter_rows(context: &Context<'_>, letter: &Message, parked: Option<&Vec<Mess
     let own = nav_link(
         context.query.with("id", &letter.id.to_string()),
         parked.is_some(),
-        cells(letter, cause)
-            + letter
-                .failure
-                .as_ref()
-                .map(|failure| small(&failure.reason).class("clip why")),
+        cells(letter, cause) + letter.last_reason().map(|reason| small(reason).class("clip why")),
     );
     let followers = parked.into_iter().flatten().map(|message| {
         let target = href(
@@ -376,12 +405,13 @@ fn open_letter(context: &Context<'_>, letter: &Message, whole: &MessageDetail) -
         + parts::message_link(&whole.topic, letter.id).class("title")
         + tag("bad", "Dead letter");
     let mut blocks = vec![Block::Row("head row", title), Block::Group("steps", steps)];
-    blocks.extend(
-        letter
-            .failure
-            .iter()
-            .map(|failure| Block::Row("bar row", small("Reason") + text(&failure.reason).class("free"))),
-    );
+    if let Some(failure) = &letter.failure {
+        let label = letter.last_reason().map_or("Earlier reason", |_| "Reason");
+        blocks.push(Block::Row(
+            "bar row",
+            small(label) + text(&failure.reason).class("free"),
+        ));
+    }
     blocks.extend((!others.is_empty()).then(|| Block::Row("bar row", small("Other channels") + others)));
     blocks.extend(message::body(context, &whole.topic, &whole.message));
     let action = |label, kind| {

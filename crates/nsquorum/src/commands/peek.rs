@@ -194,12 +194,10 @@ fn line(message: &Message) -> String {
             .map(|(name, value)| format!("header.{name}={value:?}")),
     );
     words.extend(message.due.map(|due| format!("due={:.19}Z", due.to_string())));
-    words.extend(
-        message
-            .failure
-            .as_ref()
-            .map(|failure| format!("reason={:?}", failure.reason)),
-    );
+    if let Some(failure) = &message.failure {
+        let label = message.last_reason().map_or("earlier_reason", |_| "reason");
+        words.push(format!("{label}={:?}", failure.reason));
+    }
     // Most messages of a backlog wait for a consumer, and a deferred one shows its time.
     let is_telling = |cause: &WaitCause| !matches!(cause, WaitCause::Consumer | WaitCause::DueTime);
     words.extend(
