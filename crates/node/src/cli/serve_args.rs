@@ -187,8 +187,7 @@ pub struct ServeArgs {
     /// A file with the token that this node shows to that cluster. Its account needs the right publish.
     #[arg(long, value_name = "FILE", help_heading = heading::FORWARDING)]
     pub forward_token_file: Option<PathBuf>,
-    /// Keep each forwarded message for this time, and resend it if a restore of the cluster loses it. The node then
-    /// forwards to no unrelated cluster.
+    /// Keep each forwarded message for this time, and resend it if a restore of the cluster loses it.
     #[arg(long, value_name = "DURATION", value_parser = parse_forward_time, help_heading = heading::FORWARDING)]
     pub forward_keep: Option<Duration>,
     /// Disk space for the copies of --forward-keep. Beyond it, the largest topics release their oldest copies.
@@ -196,7 +195,7 @@ pub struct ServeArgs {
         help_heading = heading::FORWARDING)]
     pub forward_keep_bytes: u64,
     /// When it stops, the node forwards for up to this time, and exits with 1 if messages or dead letters are left.
-    /// Without this flag it forwards for up to 5s, and exits with 0.
+    /// Without this flag it forwards for up to 5s, and exits with 3 if any are left.
     #[arg(long, value_name = "DURATION", value_parser = parse_forward_time, help_heading = heading::FORWARDING)]
     pub forward_drain: Option<Duration>,
     /// Encrypt a new data directory, and open an encrypted one. Each line is a key from `openssl rand -hex 32`: the

@@ -205,7 +205,7 @@ pub(super) const FAIR: SettingSpec = SettingSpec {
     example: "on",
     values: "`on` or `off`",
     default: "`off`",
-    meaning: "Let order keys take turns, so that none waits for the backlog of others; needs order",
+    meaning: "Let order keys take turns, so that a key with a backlog gets no more of them than others; needs order",
     guide: Some("keys.md#let-keys-take-turns"),
     level: LEVEL_16,
     read: |value| read_choice(value, SWITCH).map(Setting::Fair),
