@@ -77,9 +77,9 @@ impl Activity {
     }
 
     pub(crate) fn load(&self) -> NodeLoad {
-        let (now, recent) = (self.clock.now(), self.recent.lock());
-        let is_busy = now < recent.busy_until;
-        let beat = recent.beat.period().filter(|_| is_busy);
+        let recent = self.recent.lock();
+        let is_busy = self.clock.now() < recent.busy_until;
+        let beat = if is_busy { recent.beat.period() } else { None };
         NodeLoad { is_busy, beat }
     }
 }

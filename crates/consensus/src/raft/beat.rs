@@ -19,7 +19,7 @@ const PLENTY: f64 = 1.3;
 /// A node that uses less of one core is not the cause of a shortage, and its beat would not help.
 const USED_CORES_MIN: f64 = 0.2;
 
-/// See the module documentation.
+/// The period of a node's beat, and the measurement from which the next one follows.
 #[derive(Debug, Default)]
 pub(super) struct Beat {
     period: Duration,
@@ -51,10 +51,10 @@ impl Beat {
             2.0
         };
         let period = self.period.mul_f64(factor);
-        self.period = match period < PERIOD_MIN {
-            true if factor > 1.0 => PERIOD_MIN,
-            true => Duration::ZERO,
-            false => period.min(PERIOD_MAX),
+        self.period = if factor <= 1.0 && period < PERIOD_MIN {
+            Duration::ZERO
+        } else {
+            period.clamp(PERIOD_MIN, PERIOD_MAX)
         };
     }
 }

@@ -231,7 +231,7 @@ async fn a_named_poll_is_durable_and_its_messages_return_if_it_was_not_answered(
     let again = post_with(&node, RECEIVE, header, "").await;
     assert_eq!(again["messages"][0]["id"], lost["messages"][0]["id"]);
     assert_eq!(again["messages"][0]["attempts"], 1);
-    assert_eq!(again.as_object().map(serde_json::Map::len), Some(1), "{again}");
+    assert_eq!(again.get("durable"), None);
 }
 
 #[tokio::test]

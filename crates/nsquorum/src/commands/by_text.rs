@@ -11,9 +11,9 @@ use nsquorum_api::{Count, IDS_MAX, Id, Peek, Position, StateFilter};
 use nsquorum_display::{counted, number};
 use nsquorum_node::process::complaint::complain;
 
-use super::channels::Named;
 use super::groups;
 use super::listing::{Listing, TextFlags, Wanted};
+use super::named_channel::Named;
 use super::reaching::Nodes;
 
 /// The most matches of one change by `--contains`. Their ids take 8 MB.

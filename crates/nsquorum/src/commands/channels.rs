@@ -8,11 +8,11 @@ use nsquorum_display::counted;
 use nsquorum_node::process::complaint::complain;
 use nsquorum_protocol::{ChannelName, TopicName};
 
-use super::by_key::{Among, id_of, refuse_released};
 use super::by_text::ChangeByText;
-use super::changing::{Changing, on_channel, on_ids};
+use super::changing::{on_channel, on_ids};
 use super::keys::{check_release, release_afterwards};
 use super::listing::TextFlags;
+use super::named_channel::Named;
 use super::output::Common;
 use super::reaching::{PAGE_ROWS, code_of, parse};
 use super::reading::ask;
@@ -23,38 +23,6 @@ use super::{settings, typed, views};
 pub(crate) struct ChannelCommands {
     #[command(subcommand)]
     command: ChannelCommand,
-}
-
-/// Which channel is changed.
-#[derive(Debug, Args)]
-pub(super) struct Named {
-    /// The topic.
-    pub(super) topic: TopicName,
-    /// The channel.
-    pub(super) channel: ChannelName,
-    #[command(flatten)]
-    pub(super) changing: Changing,
-}
-
-impl Named {
-    /// The message that `--key` names, if that flag is given.
-    pub(super) async fn id_by_key(&self, key: Option<&str>, state: Option<StateFilter>) -> anyhow::Result<Option<Id>> {
-        let Some(key) = key else { return Ok(None) };
-        let among = Among {
-            topic: &self.topic,
-            channel: &self.channel,
-            state,
-        };
-        id_of(key, among, &self.changing.common.nodes()?).await.map(Some)
-    }
-
-    /// For `--key` with `--release-key`.
-    pub(super) async fn refuse_correction(&self, key: Option<&str>, released: Option<Id>) -> anyhow::Result<()> {
-        match key.zip(released) {
-            Some((key, id)) => refuse_released(key, id, &self.topic, &self.changing.common.nodes()?).await,
-            None => Ok(()),
-        }
-    }
 }
 
 #[derive(Debug, Subcommand)]

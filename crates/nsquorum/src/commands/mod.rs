@@ -28,6 +28,7 @@ mod keys;
 mod lines;
 mod listing;
 mod local_cluster;
+mod named_channel;
 mod new_directory;
 mod node_check;
 mod nodes;

@@ -66,7 +66,7 @@ impl Variants {
     }
 }
 
-/// See the module documentation. Empty before version 12 of the state.
+/// A channel's failed messages by the kinds of their last failures. Empty before version 12 of the state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FailureKinds {
     /// No number is in two sets, and no set is empty.

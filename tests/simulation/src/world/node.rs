@@ -149,6 +149,14 @@ pub(crate) fn environment(clock: &Arc<TokioClock>, spawn: NodeSpawn) -> Environm
     }
 }
 
+fn tuned_environment(clock: &Arc<TokioClock>, spawn: NodeSpawn, tuning: Tuning) -> Environment {
+    let mut environment = environment(clock, spawn);
+    if tuning.is_overworked {
+        environment.clock = Arc::new(OverworkedClock(Arc::clone(clock)));
+    }
+    environment
+}
+
 pub(crate) fn broker(environment: Environment, store: MemoryStore, tuning: Tuning) -> Broker {
     Broker::new(BrokerConfig {
         new_topics_per_client: 0,
@@ -196,10 +204,7 @@ impl RunningNode {
             read_delay: start.read_delay,
             activity: start.store.disk_activity(),
         };
-        let mut environment = environment(&clock, spawn);
-        if start.tuning.is_overworked {
-            environment.clock = Arc::new(OverworkedClock(Arc::clone(&clock)));
-        }
+        let environment = tuned_environment(&clock, spawn, start.tuning);
         let broker = broker(environment.clone(), start.store.clone(), start.tuning);
         let links = start.mesh.join(PeerIdentity {
             cluster: (start.part != Part::Asks).then_some(CLUSTER),

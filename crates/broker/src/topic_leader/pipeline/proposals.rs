@@ -557,7 +557,7 @@ impl Pipeline {
         Some(self.due_at(under_way_max)?.max(self.beat_at.unwrap_or_default()))
     }
 
-    /// The same without the node's beat.
+    /// When the next batch would be ready if the node had no beat.
     fn due_at(&self, under_way_max: usize) -> Option<Monotonic> {
         if self.is_stalled || self.is_dropping() {
             return None;
@@ -598,9 +598,12 @@ impl Pipeline {
 
     /// Whether a batch that is due must wait for the node's beat. The first call chooses the beat.
     fn waits_for_beat(&mut self, now: Monotonic) -> bool {
-        let Some(period) = self.node_load.beat.filter(|_| !self.is_worth_an_entry()) else {
+        let Some(period) = self.node_load.beat else {
             return false;
         };
+        if self.is_worth_an_entry() {
+            return false;
+        }
         let next_beat = now.as_nanos().next_multiple_of(period.as_nanos() as u64);
         now < *self.beat_at.get_or_insert(Monotonic::from_nanos(next_beat))
     }

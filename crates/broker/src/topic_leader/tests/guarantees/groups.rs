@@ -45,7 +45,9 @@ fn ask(rig: &mut Rig, name: &str, state: Option<StateFilter>, matching: Option<&
 
 fn lines(groups: &Groups) -> Vec<String> {
     let groups = groups.groups.iter();
-    groups.map(|group| format!("{} {}", group.count, group.label())).collect()
+    groups
+        .map(|group| format!("{} {}", group.count, group.label()))
+        .collect()
 }
 
 fn dead_groups(rig: &mut Rig) -> Vec<String> {
@@ -57,7 +59,11 @@ fn discard(text: &str) -> TopicChange {
 }
 
 fn status(seq: u64) -> String {
-    format!("RE-{}: status {}", 14_219 + seq, if seq.is_multiple_of(3) { 422 } else { 503 })
+    format!(
+        "RE-{}: status {}",
+        14_219 + seq,
+        if seq.is_multiple_of(3) { 422 } else { 503 }
+    )
 }
 
 #[test]
@@ -65,7 +71,10 @@ fn groups_are_exact_beyond_the_reasons_that_a_topic_keeps_and_read_no_message() 
     let (mut rig, _) = failed("max_attempts=1", 12_000, status);
     rig.lead_again();
     let fetches = rig.fetches;
-    assert_eq!(dead_groups(&mut rig), ["8000 RE-#: status 503", "4000 RE-#: status 422"]);
+    assert_eq!(
+        dead_groups(&mut rig),
+        ["8000 RE-#: status 503", "4000 RE-#: status 422"]
+    );
     assert!(ask(&mut rig, "billing", None, Some("RE-14220")).abridged > 0);
     let discarded = rig.change(discard("422"), ChangeOptions::default());
     assert_eq!(discarded.unwrap().count, Some(4000));
@@ -76,7 +85,12 @@ fn groups_are_exact_beyond_the_reasons_that_a_topic_keeps_and_read_no_message() 
 #[test]
 fn a_match_looks_at_no_body_and_no_part_of_a_number() {
     let (mut rig, _) = failed("max_attempts=1", 6, status);
-    for (text, ids) in [("422", &[3, 6][..]), ("14220", &[1]), ("rest", &[]), ("reason=status", &[])] {
+    for (text, ids) in [
+        ("422", &[3, 6][..]),
+        ("14220", &[1]),
+        ("rest", &[]),
+        ("reason=status", &[]),
+    ] {
         assert_eq!(rig.peek_ids(&format!("channel=billing&match={text}")), ids, "{text}");
     }
 }
