@@ -149,15 +149,14 @@ async function named({ tab, cluster }) {
 async function linkToLetter({ tab, cluster }) {
   const queue = await createQueue(cluster, "linked");
   const ids = await buryMany(cluster, queue, 60, DOWN);
-  const opened = () => tab.page.locator(".reading .title").textContent();
   await tab.go("dead", { ...queue, id: ids[55] });
-  assert.equal((await opened()).trim(), ids[55]);
-  await tab.sees(ids[55], ".letter[aria-current]");
-  await tab.follow(tab.page.getByRole("link", { name: "First page" }));
+  assert.equal((await tab.page.locator(".reading .title").textContent()).trim(), ids[55]);
   assert.deepEqual(await listed(tab), ids.slice(0, 50));
+  assert.equal(await tab.page.locator(".letter[aria-current]").count(), 0);
 
-  await cluster.act({ kind: "redrive", ...queue, id: ids[55] });
-  await tab.go("dead", { ...queue, id: ids[55] });
+  await openByLabel(tab, "Redrive this one…");
+  await submit(tab, { label: "Redrive 1 " });
+  assert.deepEqual(await idsIn(cluster, queue, "waiting"), [ids[55]]);
   await tab.sees(ids[55], '.bar:has-text("is not among these dead letters")');
 }
 

@@ -88,6 +88,9 @@ async function fair({ tab, cluster }) {
   const table = page.getByRole("group", { name: "Settings of channels" });
   const column = (await table.locator("th").allTextContents()).indexOf("Fair");
   assert.equal((await table.locator("td").allInnerTexts())[column], "on");
+  await open(tab, "configure_channel");
+  await tab.field("order").fill("off");
+  await tab.sees(warning, "dialog .lead");
 
   // The order that a channel has already counts too.
   await tab.go("channel", await createQueue(cluster, "ordered-turns", ORDERED));

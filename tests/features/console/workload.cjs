@@ -93,9 +93,10 @@ async function publishForEver(cluster) {
 
 /** Without a state, all unfinished messages. */
 async function idsIn(cluster, channel, state) {
+  const query = { ...channel, ...(state && { state }), limit: 1000 };
   const ids = [];
   for (let from = "begin"; from; ) {
-    const { messages, next } = await cluster.get("messages", { ...channel, ...(state && { state }), from, limit: 1000 });
+    const { messages, next } = await cluster.get("messages", { ...query, from });
     ids.push(...messages.map(({ id }) => id));
     from = next;
   }
