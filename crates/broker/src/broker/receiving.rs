@@ -118,8 +118,14 @@ impl Subscribed {
                 continue;
             };
             bytes += delivery.body.len();
-            if gathered.is_empty() || bytes <= BODY_BYTES_MAX && gathered.len() < poll.count as usize {
-                gathered.push(delivery);
+            if !gathered.is_empty() && (bytes > BODY_BYTES_MAX || gathered.len() >= poll.count as usize) {
+                break;
+            }
+            // A library names its polls, and may be fetching ahead. Its crash would bury every last attempt it holds.
+            let ends_answer = poll.id.is_some() && delivery.allows_prefetch && delivery.is_last_attempt;
+            gathered.push(delivery);
+            if ends_answer {
+                break;
             }
         }
         Ok(gathered)

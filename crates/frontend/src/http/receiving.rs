@@ -174,8 +174,8 @@ impl HttpFrontend {
             of,
         };
         // A leader of the previous release does not know which settings forbid it.
-        let prefetch = self.broker.cluster().has_current_level()
-            && answer.messages.last().is_some_and(|last| last.delivery.allows_prefetch);
+        let allows_more = |last: &Polled| last.delivery.allows_prefetch && !last.delivery.is_last_attempt;
+        let prefetch = self.broker.cluster().has_current_level() && answer.messages.last().is_some_and(allows_more);
         let messages = answer.messages.into_iter().map(|Polled { group, id, delivery }| {
             let keys = delivery.keys.as_deref().cloned().unwrap_or_default();
             if crc32c::crc32c(&delivery.body) != delivery.crc32c || !keys.headers.is_intact() {

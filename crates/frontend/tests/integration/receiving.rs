@@ -235,6 +235,24 @@ async fn a_named_poll_is_durable_and_its_messages_return_if_it_was_not_answered(
 }
 
 #[tokio::test]
+async fn a_named_poll_fetches_no_last_attempt_ahead() {
+    let node = start().await;
+    post(&node, "/channel/configure?topic=t&channel=c&max_attempts=2", "").await;
+    post(&node, "/mpub?topic=t", "a\nb\nc").await;
+    let all = "/receive?topic=t&channel=c&count=3&wait=10s";
+    let first = post_with(&node, all, "x-nsq-poll: 0000000000000001", "").await;
+    assert_eq!(first["prefetch"], true);
+    let retry = |message: &Value| json!({"receipt": message["receipt"], "action": "retry", "delay": "0s"});
+    let items = Vec::from_iter(first["messages"].as_array().unwrap().iter().map(retry));
+    post(&node, "/settle?topic=t&channel=c", &json!({"items": items}).to_string()).await;
+    for poll in 2..5 {
+        let last = post_with(&node, all, &format!("x-nsq-poll: {poll:016x}"), "").await;
+        assert_eq!(last["messages"][0]["attempts"], 2, "{last}");
+        assert_eq!((last["messages"].get(1), last.get("prefetch")), (None, None), "{last}");
+    }
+}
+
+#[tokio::test]
 async fn a_wrong_poll_id_is_refused_with_the_name_of_its_header() {
     let node = start().await;
     let too_many = vec!["0000000000000001"; 33].join(",");
