@@ -227,7 +227,7 @@ pub struct Message {
     /// When it is due, if it waits for a retry or its producer has deferred it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due: Option<Timestamp>,
-    /// The newest reason that a consumer of the channel has given.
+    /// The reason that a consumer of the channel has given for its last failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<FailureReason>,
     /// Whether an administrator has finished it, so that a seek of the channel skips it.
@@ -248,13 +248,6 @@ pub struct Message {
 }
 
 impl Message {
-    /// The consumer's reason, unless the message has since died of a timeout or a disconnect.
-    pub fn last_reason(&self) -> Option<&str> {
-        let failure = self.failure.as_ref()?;
-        let is_later = |death: &Death| matches!(&*death.cause, "timeout" | "disconnect") && death.time > failure.time;
-        (!self.death.as_ref().is_some_and(is_later)).then_some(&failure.reason)
-    }
-
     /// Where it has the text, for people: the first of its keys, its headers' values and its body that does.
     pub fn place_of(&self, wanted: &SearchText) -> Option<&'static str> {
         let has_it = |text: &String| wanted.is_in_key(text.as_bytes());

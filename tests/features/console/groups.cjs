@@ -34,7 +34,7 @@ async function fromSecondPage({ tab, cluster }) {
   assert.deepEqual(await idsIn(cluster, queue, "dead"), others);
 
   // The others are older than the page that was open.
-  await tab.sees("That group has no dead letters any more");
+  await tab.sees("That group exists no more");
   assert.deepEqual(await listed(tab), others);
 }
 
@@ -49,7 +49,7 @@ async function largeLetters({ tab, cluster }) {
   await choose(tab, DOWN);
   await redriveFound(tab, 100);
   assert.deepEqual(await idsIn(cluster, queue, "waiting"), ids[DOWN]);
-  await tab.sees("That group has no dead letters any more");
+  await tab.sees("That group exists no more");
   assert.deepEqual(await shownGroups(tab), { All: "200", [DECLINED]: "100", "no such buyer": "100" });
   await tab.page.goto("about:blank");
   await cluster.act({ kind: "delete_topic", topic: queue.topic });

@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 
 from harness.nodes import Node
+from harness.waiting import until
 
 from one_node import BINARY, OneNode
 
@@ -47,3 +48,9 @@ class WrongClock(OneNode):
         self.assertEqual(list(self.listed("--until", times["d"])), ["a", "b", "c"])
         self.assertEqual(list(self.listed("--from", times["b"], "--until", times["d"])), ["b", "c"])
         self.assertEqual(list(self.listed("--from", times["d"])), ["stray", "d"])
+
+    def test_a_period_is_open_until_it_has_ended_by_the_clock_of_the_nodes(self):
+        self.set_clock(-DAY_S)
+        self.ask("channel set invoices/billing max_attempts=1")
+        totals = "peek invoices/billing --outcomes --json --accept-partial --until=1h"
+        until(lambda: json.loads(self.ask(totals).stdout)["open"], "the period to be open")

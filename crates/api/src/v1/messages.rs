@@ -75,7 +75,7 @@ impl Groups {
     /// Says why a match may lack messages.
     pub fn blind_spot(&self) -> Option<String> {
         let messages = counted(self.abridged, "other message");
-        (self.abridged > 0).then(|| format!("Of {messages} only the group is known, and not what its # stands for."))
+        (self.abridged > 0).then(|| format!("Of {messages} only the group is known, and not the whole reason."))
     }
 }
 
@@ -103,7 +103,7 @@ pub struct Whereabouts {
     pub holder: Option<String>,
     /// When it is due, while it is deferred.
     pub due: Option<Timestamp>,
-    /// The newest reason that a consumer has given.
+    /// The reason that a consumer has given for its last failure.
     pub failure: Option<FailureReason>,
     /// Whether an administrator has finished it.
     #[serde(default)]

@@ -103,7 +103,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     if is_group_gone(context, matching.as_deref()) {
         list.push(Block::Row(
             "bar",
-            dim("That group has no dead letters any more. These are the others."),
+            dim("That group exists no more. These are all dead letters."),
         ));
     }
     let mut tools = Line::default();
@@ -342,7 +342,11 @@ fn letter_rows(context: &Context<'_>, letter: &Message, parked: Option<&Vec<Mess
     let own = nav_link(
         context.query.with("id", &letter.id.to_string()),
         parked.is_some(),
-        cells(letter, cause) + letter.last_reason().map(|reason| small(reason).class("clip why")),
+        cells(letter, cause)
+            + letter
+                .failure
+                .as_ref()
+                .map(|failure| small(&failure.reason).class("clip why")),
     );
     let followers = parked.into_iter().flatten().map(|message| {
         let target = href(
@@ -406,10 +410,9 @@ fn open_letter(context: &Context<'_>, letter: &Message, whole: &MessageDetail) -
         + tag("bad", "Dead letter");
     let mut blocks = vec![Block::Row("head row", title), Block::Group("steps", steps)];
     if let Some(failure) = &letter.failure {
-        let label = letter.last_reason().map_or("Earlier reason", |_| "Reason");
         blocks.push(Block::Row(
             "bar row",
-            small(label) + text(&failure.reason).class("free"),
+            small("Reason") + text(&failure.reason).class("free"),
         ));
     }
     blocks.extend((!others.is_empty()).then(|| Block::Row("bar row", small("Other channels") + others)));

@@ -13,7 +13,7 @@ use nsquorum_protocol::{ChannelName, TopicName};
 use super::listing::{Listing, NO_LIMIT, TextFlags, Wanted};
 use super::output::{Common, json_line};
 use super::partial::Partial;
-use super::{groups, outcomes};
+use super::{groups, outcomes, typed};
 
 /// Characters of a body in a line for people.
 const SHOWN_CHARS_MAX: usize = 100;
@@ -81,6 +81,7 @@ pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<Exit> {
     let is_swapped = match (args.from, args.until) {
         (Some(Position::Time(from)), Some(Position::Time(until))) => until <= from,
         (Some(Position::Id(from)), Some(Position::Id(until))) => until < from,
+        (Some(Position::End), Some(Position::Time(until))) => until <= typed::now(),
         _ => false,
     };
     anyhow::ensure!(
@@ -195,8 +196,7 @@ fn line(message: &Message) -> String {
     );
     words.extend(message.due.map(|due| format!("due={:.19}Z", due.to_string())));
     if let Some(failure) = &message.failure {
-        let label = message.last_reason().map_or("earlier_reason", |_| "reason");
-        words.push(format!("{label}={:?}", failure.reason));
+        words.push(format!("reason={:?}", failure.reason));
     }
     // Most messages of a backlog wait for a consumer, and a deferred one shows its time.
     let is_telling = |cause: &WaitCause| !matches!(cause, WaitCause::Consumer | WaitCause::DueTime);

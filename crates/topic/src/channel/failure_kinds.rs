@@ -3,6 +3,7 @@
 //! A topic keeps only some thousand reasons in full. A kind has a set of numbers, so it costs a few bits a message.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::BufMut;
 
@@ -14,14 +15,21 @@ use crate::{RequeueCause, Seq, SeqRange, SeqSet};
 /// The kind of a message that has failed without a reason, or whose reason is not known any more.
 pub const NO_REASON: &str = "(no reason known)";
 
-/// A place in a pattern that has more values tells no failures apart.
-const VALUES_MAX: usize = 32;
+/// The kind of the failures for whose own kinds a channel has no room.
+pub const FURTHER_KINDS: &str = "(all further kinds)";
+const TIMED_OUT: &str = "Timed out";
+const DISCONNECTED: &str = "Disconnected";
+
+/// Of one pattern. With more kinds, its place with the most values is masked.
+const VARIANTS_MAX: usize = 32;
 /// So many values make groups although none of them has come twice.
 const FEW_VALUES: usize = 4;
 /// More values make groups only if each has so many messages on average.
 const MESSAGES_PER_VALUE_MIN: u64 = 2;
+/// A kind with so many messages is a group whatever the other kinds are, so it stays when they go.
+const LASTING_GROUP_MIN: u64 = 3;
 
-/// Of one channel. A failure of a further kind gets none.
+/// Of one channel, beside [`FURTHER_KINDS`].
 const KINDS_MAX: usize = 1000;
 /// What the kinds of a topic take when they are encoded. Beyond it, failures get no kind.
 pub(crate) const KIND_BYTES_MAX: u64 = 16 << 20;
@@ -42,20 +50,29 @@ impl Variants {
                 self.mask(place);
             }
         }
-        let numbers = self.0.entry(values).or_default();
-        numbers.add(seq);
-        if numbers.len() == 1 {
-            self.mask_where(|value_count| value_count > VALUES_MAX);
+        self.0.entry(values).or_default().add(seq);
+        while self.0.len() > VARIANTS_MAX
+            && let Some(place) = self.places().max_by_key(|place| self.value_count(*place))
+        {
+            self.mask(place);
         }
     }
 
-    fn mask_where(&mut self, are_too_many: impl Fn(usize) -> bool) {
-        for place in 0..self.0.keys().next().map_or(0, Vec::len) {
-            let values = BTreeSet::from_iter(self.0.keys().map(|values| &values[place]));
-            if are_too_many(values.len()) {
-                self.mask(place);
-            }
-        }
+    fn places(&self) -> Range<usize> {
+        0..self.0.keys().next().map_or(0, Vec::len)
+    }
+
+    fn value_count(&self, place: usize) -> usize {
+        BTreeSet::from_iter(self.0.keys().map(|values| &values[place])).len()
+    }
+
+    /// The places whose values hardly repeat.
+    fn noisy_places(&self) -> Vec<usize> {
+        let messages: u64 = self.0.values().map(SeqSet::len).sum();
+        let is_noisy = |count: usize| count > FEW_VALUES && count as u64 * MESSAGES_PER_VALUE_MIN > messages;
+        self.places()
+            .filter(|place| is_noisy(self.value_count(*place)))
+            .collect()
     }
 
     fn mask(&mut self, place: usize) {
@@ -83,8 +100,8 @@ impl FailureKinds {
     /// What a failure is called for which its consumer has given no reason.
     pub const fn words_of(cause: RequeueCause) -> &'static str {
         match cause {
-            RequeueCause::Timeout => "Timed out",
-            RequeueCause::Disconnect => "Disconnected",
+            RequeueCause::Timeout => TIMED_OUT,
+            RequeueCause::Disconnect => DISCONNECTED,
             RequeueCause::Requeue | RequeueCause::Buried | RequeueCause::Later => NO_REASON,
         }
     }
@@ -94,31 +111,42 @@ impl FailureKinds {
         &self.members
     }
 
-    /// Gives a message without a kind that of this reason, if there is room. Returns whether there was.
-    pub fn add(&mut self, seq: Seq, reason: &str) -> bool {
+    /// Whether the message's last failure has come without a reason.
+    pub(super) fn lacks_reason(&self, seq: Seq) -> bool {
+        let mut kinds = [TIMED_OUT, DISCONNECTED, NO_REASON].into_iter();
+        kinds.any(|words| {
+            let variants = self.by_pattern.get([Box::from(words)].as_slice());
+            variants.is_some_and(|variants| variants.0.values().any(|numbers| numbers.contains(seq)))
+        })
+    }
+
+    /// Gives a message without a kind that of this reason.
+    pub fn add(&mut self, seq: Seq, reason: &str) {
         let Split { pattern, values } = Split::of(reason);
         let is_known = |variants: &Variants| {
             let fits = |(known, value): (&Box<str>, &Box<str>)| **known == *MASK || known == value;
             variants.0.keys().any(|known| known.iter().zip(&values).all(fits))
         };
-        if self.count >= KINDS_MAX && !self.by_pattern.get(&pattern).is_some_and(is_known) {
-            return false;
+        let always_fits = [TIMED_OUT, DISCONNECTED, NO_REASON, FURTHER_KINDS].contains(&reason);
+        if self.count >= KINDS_MAX && !always_fits && !self.by_pattern.get(&pattern).is_some_and(is_known) {
+            return self.add(seq, FURTHER_KINDS);
         }
         let variants = self.by_pattern.entry(pattern).or_default();
         self.count -= variants.0.len();
         variants.add(values, seq);
         self.count += variants.0.len();
         self.members.add(seq);
-        true
     }
 
     /// The messages by the texts of their kinds, with `#` for values that hardly repeat.
     pub fn into_groups(self) -> BTreeMap<String, SeqSet> {
         let mut groups = BTreeMap::<String, SeqSet>::new();
-        for (pattern, mut variants) in self.by_pattern {
-            let messages: u64 = variants.0.values().map(SeqSet::len).sum();
-            variants.mask_where(|count| count > FEW_VALUES && count as u64 * MESSAGES_PER_VALUE_MIN > messages);
-            for (values, numbers) in variants.0 {
+        for (pattern, variants) in self.by_pattern {
+            let noisy_places = variants.noisy_places();
+            for (mut values, numbers) in variants.0 {
+                if numbers.len() < LASTING_GROUP_MIN {
+                    noisy_places.iter().for_each(|place| values[*place] = MASK.into());
+                }
                 groups.entry(join(&pattern, &values)).or_default().append(&numbers);
             }
         }
@@ -150,7 +178,8 @@ impl FailureKinds {
 
     fn replace(&mut self, seq: Seq, reason: &str, has_room: bool) {
         self.remove(SeqRange::single(seq));
-        if has_room && self.add(seq, reason) {
+        if has_room {
+            self.add(seq, reason);
             self.measure();
         }
     }
@@ -297,7 +326,19 @@ mod tests {
     fn at_the_bound_known_kinds_go_on_counting() {
         let word = |n: usize| format!("{} {}", "x".repeat(n / 100 + 1), "y".repeat(n % 100 + 1));
         let kinds = failed((0..=KINDS_MAX).chain([0]).map(word));
-        assert_eq!((kinds.count, kinds.members.len()), (KINDS_MAX, KINDS_MAX as u64 + 1));
-        assert_eq!(counts(&kinds)[0], "2 x y");
+        assert_eq!(kinds.count, KINDS_MAX + 1);
+        assert_eq!(counts(&kinds)[..2], ["1 (all further kinds)", "2 x y"]);
+    }
+
+    #[test]
+    fn a_status_stays_a_group_beside_an_address_rare_statuses_and_noisy_numbers() {
+        let texts = ["422", "422", "422", "400", "404", "409", "500", "192.0.2.7:443"];
+        let kinds = failed(texts.map(|text| format!("failed: {text}")));
+        assert_eq!(counts(&kinds), ["5 failed: #", "3 failed: 422"]);
+        let kinds = failed((0..3000).map(|n| format!("{}: worker {}, row {}", [422, 503][n % 2], n % 19, n % 29)));
+        assert_eq!(
+            counts(&kinds),
+            ["1500 422: worker #, row #", "1500 503: worker #, row #"]
+        );
     }
 }

@@ -11,7 +11,7 @@ pub(crate) mod failure_kinds;
 pub(crate) mod given_up;
 pub(crate) mod leases;
 pub(crate) mod milestones;
-mod reason_pattern;
+pub(crate) mod reason_pattern;
 
 use std::collections::BTreeMap;
 
@@ -218,9 +218,16 @@ impl Channel {
         self.failures.get(&seq)
     }
 
-    /// All reasons that it has in full.
+    /// The newest reason, unless the message has failed again without one.
+    pub fn last_failure(&self, seq: Seq) -> Option<&Failure> {
+        let failure = self.failure(seq)?;
+        (!self.failure_kinds.lacks_reason(seq)).then_some(failure)
+    }
+
+    /// The reasons of last failures that it has in full.
     pub fn reasons(&self) -> impl Iterator<Item = (Seq, &str)> {
-        self.failures.iter().map(|(seq, failure)| (*seq, &*failure.reason))
+        let failed = self.failures.keys();
+        failed.filter_map(|seq| Some((*seq, &*self.last_failure(*seq)?.reason)))
     }
 
     /// The kinds of its unfinished messages' last failures.

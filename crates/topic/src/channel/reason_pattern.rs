@@ -15,10 +15,13 @@ static VALUE: LazyLock<Regex> = LazyLock::new(|| {
         (
             [[:xdigit:]]{8} (?:-[[:xdigit:]]{4}){3} -[[:xdigit:]]{12}                     # a UUID
           | (?:\d{4}-\d\d-\d\d[T\x20])? \d\d:\d\d:\d\d (?:\.\d+)? Z? \b                   # a time
+          | \d{4}-\d\d-\d\d \b                                                            # a date
+          | \d+ (?:\.\d+)? (?:ns|us|ms|s) \b                                              # a duration
+          | [[:alnum:]+/]{39,} =+                                                         # base64
           | \d{1,3} (?:\.\d{1,3}){3} (?::\d+)?                                            # an IPv4 address
           | \[ [[:xdigit:]]* : [[:xdigit:]:.]+ \] (?::\d+)?                               # IPv6 addresses
           | [[:xdigit:]]{1,4} (?::[[:xdigit:]]{0,4}){2,6} :[[:xdigit:]]{1,4} \b
-          | [\w-]+ (?:\.[\w-]+)+ :\d+                                                     # a host with its port
+          | [\w-]+ (?:\.[\w-]+)+ : (?:\d{4,5}|80|443) \b                                  # a host with its port
           | [\w.+-]+ @ [\w-]+ (?:\.[\w-]+)+                                               # an e-mail address
         )
       | [\w-]{20,} | \d+ (?:\.\d+)+ | [[:alnum:]]+";
@@ -28,26 +31,38 @@ static VALUE: LazyLock<Regex> = LazyLock::new(|| {
 /// A reason, split at the words that may differ between failures of one kind.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Split {
-    /// What stands before, between and behind the values.
+    /// What stands before, between and behind the values, with a mask for each time and address.
     pub(super) pattern: Vec<Box<str>>,
     pub(super) values: Vec<Box<str>>,
 }
 
 impl Split {
     pub(super) fn of(reason: &str) -> Self {
-        let (mut pattern, mut values, mut end) = (Vec::new(), Vec::new(), 0);
+        let (mut pattern, mut values) = (Vec::new(), Vec::new());
+        let mut part = String::new();
+        let mut end = 0;
         for found in VALUE.captures_iter(reason) {
             let word = found.get_match();
-            let is_masked = found.get(1).is_some() || is_id(word.as_str());
-            if is_masked || may_vary(word.as_str()) {
-                pattern.push(reason[end..word.start()].into());
-                values.push(if is_masked { MASK } else { word.as_str() }.into());
-                end = word.end();
+            part.push_str(&reason[end..word.start()]);
+            end = word.end();
+            let word = word.as_str();
+            if found.get(1).is_some() {
+                part.push_str(MASK);
+            } else if is_id(word) || may_vary(word) {
+                pattern.push(std::mem::take(&mut part).into());
+                values.push(if is_id(word) { MASK } else { word }.into());
+            } else {
+                part.push_str(word);
             }
         }
-        pattern.push(reason[end..].into());
+        pattern.push((part + &reason[end..]).into());
         Self { pattern, values }
     }
+}
+
+/// Whether a reason has these digits as a number of their own, and not in an id, an address, a time or an amount.
+pub fn has_number(reason: &str, digits: &str) -> bool {
+    reason.contains(digits) && Split::of(reason).values.iter().any(|value| **value == *digits)
 }
 
 /// The text of a pattern with these values.
@@ -98,8 +113,10 @@ mod tests {
     #[test]
     fn ids_addresses_and_times_are_masked_and_numbers_are_values() {
         for (reason, expected) in [
-            ("RE-17: 192.0.2.7:4711 is gone", "RE-<17>: <#> is gone"),
-            ("request 123e4567-E89B-12d3-a456-426614174000", "request <#>"),
+            ("RE-17: 192.0.2.7:4711 is gone", "RE-<17>: # is gone"),
+            ("request 123e4567-E89B-12d3-a456-426614174000", "request #"),
+            ("http.status_code:422 on 2026-12-31", "http.status_code:<422> on #"),
+            ("id Uuag1LuByRx9e6j5Onimru9pO4ZVKnJ2Qz7/C1NP+cfTWAtRPfTaOFg==", "id #"),
             (
                 "trace 4bf92f3577b34da6a3ce929d0e0e4736: status 422",
                 "trace <#>: status <422>",
@@ -107,11 +124,11 @@ mod tests {
             ("req_8fKx9Lm2Qp, req_NpXkQaBcDeFgHi", "req_<#>, req_<NpXkQaBcDeFgHi>"),
             (
                 "dial [2001:db8::1]:443 or 2001:db8::2 or db-1.internal:5432",
-                "dial <#> or <#> or <#>",
+                "dial # or # or #",
             ),
             (
                 "at 2027-01-05T06:23:10.5Z after 30.01s, to a@example.com",
-                "at <#> after <30.01>s, to <#>",
+                "at # after #, to #",
             ),
             (
                 "Http2ConnectionError, X509v3CertException",
@@ -120,6 +137,21 @@ mod tests {
             ("Müller 发票 std::io: no face", "Müller 发票 std::io: no face"),
         ] {
             assert_eq!(shown(reason), expected);
+        }
+    }
+
+    #[test]
+    fn a_number_is_found_in_no_id_address_time_or_amount() {
+        assert!(has_number("status 422: refused", "422"));
+        for reason in [
+            "14220",
+            "123e4567-a422-12d3-a456-426614174000",
+            "trace a422fbc",
+            "192.0.2.7:422",
+            "at 06:23:10.422Z after 422ms",
+            "EUR 422.50",
+        ] {
+            assert!(!has_number(reason, "422"), "{reason}");
         }
     }
 }

@@ -13,7 +13,9 @@ const DRY_RUNS_MAX: usize = 16;
 pub(super) struct DryRun {
     /// These may wait again by the time of the real run.
     pub(super) left_out: SeqSet,
-    /// What a reason has selected. Further failures can change that.
+    /// The text by which it has selected reasons.
+    pub(super) matching: Option<String>,
+    /// What that text has selected. Further failures can change that.
     pub(super) matches: SeqSet,
     /// The given-up messages that it has counted.
     pub(super) given_up: SeqSet,
@@ -30,7 +32,7 @@ pub(super) struct DryRunExclusions {
 impl DryRunExclusions {
     /// Returns the name of the set; 0 for an empty one.
     pub(super) fn remember(&mut self, term: Term, run: DryRun) -> u64 {
-        if run.left_out.is_empty() && run.matches.is_empty() && run.given_up.is_empty() {
+        if run.left_out.is_empty() && run.matching.is_none() && run.given_up.is_empty() {
             return 0;
         }
         self.count = self.count.wrapping_add(1).max(1);

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use nsquorum_api::v1::{Group, Groups};
 use nsquorum_api::{Error, GROUP_PREFIX, Grouping, StateFilter};
 use nsquorum_display::visible;
-use nsquorum_topic::{Channel, FailureKinds, NO_REASON, RequeueCause, Seq, SeqSet, TopicState};
+use nsquorum_topic::{
+    Channel, FURTHER_KINDS, FailureKinds, NO_REASON, RequeueCause, Seq, SeqSet, TopicState, has_number,
+};
 
 use super::search::{state_of, state_through};
 use super::step::Leader;
@@ -29,7 +31,6 @@ impl<'a> Failed<'a> {
         let of_given_up = state.given_up().reasons(id);
         let mut reasons = BTreeMap::from_iter(channel.reasons().chain(of_given_up));
         let mut kinds = channel.failure_kinds().clone();
-        let mut further = SeqSet::default();
         // The state has no kind for given-up messages, nor for failures from before feature level 17.
         let deaths = dead.into_iter().flat_map(|dead| dead.newest_deaths());
         let unexplained = deaths
@@ -38,19 +39,19 @@ impl<'a> Failed<'a> {
                 is_silent && channel.failure(*seq).is_none_or(|failure| failure.at < death.at)
             })
             .map(|(seq, death)| (seq, FailureKinds::words_of(death.cause)));
-        for (seq, reason) in unexplained.chain(reasons.iter().map(|(seq, reason)| (*seq, *reason))) {
-            if !kinds.members().contains(seq) && !kinds.add(seq, reason) {
-                further.add(seq);
+        for (seq, words) in unexplained {
+            if !kinds.members().contains(seq) {
+                kinds.add(seq, words);
+                reasons.remove(&seq);
             }
         }
-        let mut known = kinds.members().clone();
-        known.append(&further);
+        for (seq, reason) in &reasons {
+            if !kinds.members().contains(*seq) {
+                kinds.add(*seq, reason);
+            }
+        }
+        let known = kinds.members().clone();
         let mut groups = kinds.into_groups();
-        for cause in [RequeueCause::Timeout, RequeueCause::Disconnect, RequeueCause::Requeue] {
-            if let Some(numbers) = groups.get(FailureKinds::words_of(cause)) {
-                reasons.retain(|seq, _| !numbers.contains(*seq));
-            }
-        }
         let mut nameless = dead.map(|dead| dead.numbers().clone()).unwrap_or_default();
         for (seq, _) in channel.exceptions().filter(|(_, retry)| retry.attempts.get() > 0) {
             nameless.add(seq);
@@ -60,7 +61,6 @@ impl<'a> Failed<'a> {
             numbers.remove_all(&known);
             groups.entry(label.to_owned()).or_default().append(&numbers);
         }
-        groups.entry(Group::REST.to_owned()).or_default().append(&further);
         Self { groups, reasons }
     }
 
@@ -71,7 +71,7 @@ impl<'a> Failed<'a> {
         for (label, of_group) in &self.groups {
             let fits = match exact {
                 Some(exact) => label == exact || visible(label) == exact,
-                None => ![NO_REASON, Group::REST].contains(&label.as_str()) && has_text(label, text),
+                None => ![NO_REASON, FURTHER_KINDS].contains(&label.as_str()) && has_text(label, text),
             };
             if fits {
                 numbers.append(of_group);
@@ -87,7 +87,8 @@ impl<'a> Failed<'a> {
     /// The messages of which a text was compared only with a label that leaves something out.
     fn abridged(&self) -> SeqSet {
         let mut numbers = SeqSet::default();
-        let masked = self.groups.iter().filter(|(label, _)| label.contains('#'));
+        let is_abridged = |label: &str| label.contains('#') || label == FURTHER_KINDS;
+        let masked = self.groups.iter().filter(|(label, _)| is_abridged(label));
         masked.for_each(|(_, of_group)| numbers.append(of_group));
         self.reasons.keys().for_each(|seq| _ = numbers.remove(*seq));
         numbers
@@ -100,9 +101,12 @@ impl<'a> Failed<'a> {
     }
 }
 
-/// Also as commands print the reason. 422 is not in 14220.
+/// Whether a reason has a text, also as commands print it. A match cuts no number: `RE-422` is not in `RE-4220`.
 fn has_text(reason: &str, text: &str) -> bool {
     let is_digit = |character: char| character.is_ascii_digit();
+    if text.chars().all(is_digit) {
+        return has_number(reason, text);
+    }
     let is_in = |reason: &str| {
         reason.match_indices(text).any(|(start, _)| {
             let (before, behind) = (&reason[..start], &reason[start + text.len()..]);
@@ -166,7 +170,7 @@ pub(super) fn groups(asked: &Grouping, leader: &Leader<'_>) -> Result<Groups, Er
     for (label, mut numbers) in failed.groups {
         numbers.split_off_missing(&chosen);
         let Some(first) = numbers.first() else { continue };
-        let rest = label == Group::REST;
+        let rest = label == FURTHER_KINDS;
         groups.push(Group {
             reason: Some(label).filter(|label| !rest && label != NO_REASON),
             count: numbers.len(),

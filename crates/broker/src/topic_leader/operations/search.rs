@@ -466,7 +466,7 @@ fn shown(
             }),
         due: due.map(|due| Timestamp(due.get())),
         failure: channel
-            .and_then(|channel| channel.failure(seq))
+            .and_then(|channel| channel.last_failure(seq))
             .or(given_up.and_then(|given_up| given_up.failure.as_ref()))
             .map(|failure| FailureReason {
                 reason: failure.reason.to_string(),

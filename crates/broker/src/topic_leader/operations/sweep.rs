@@ -36,7 +36,7 @@ pub(super) struct Sweep {
     excluded: SeqSet,
     /// It takes no others.
     only: Option<SeqSet>,
-    is_by_reason: bool,
+    matching: Option<String>,
     /// Of a redrive or a discard. They come before the other dead letters.
     given_up: ChosenGivenUp,
 }
@@ -70,12 +70,18 @@ impl Sweep {
             left: count.unwrap_or(u64::MAX),
             excluded: SeqSet::default(),
             only: None,
-            is_by_reason: false,
+            matching: match selection {
+                Selection::Matching(text, _) => Some(text.clone()),
+                _ => None,
+            },
         };
         let seq_of = |id: &Id| leader.context.ids.seq_of(id.0);
         let forgotten = || ErrorCode::Changed.because("the topic's leader does not know the preview any more");
         let dry_run = bound.map(|bound| leader.dry_runs.get(bound.spared).ok_or_else(forgotten));
         let dry_run = dry_run.transpose()?;
+        if dry_run.as_ref().is_some_and(|run| run.matching != sweep.matching) {
+            return Err(ErrorCode::Changed.because("the preview was of another match"));
+        }
         if let Selection::Among(ids) = selection {
             let mut named = SeqSet::default();
             ids.iter().filter_map(seq_of).for_each(|seq| _ = named.add(seq));
@@ -87,7 +93,6 @@ impl Sweep {
                 None => Failed::of(channel, &topic.state).matching(text),
             };
             sweep.keep_among(matches, channel, leader);
-            sweep.is_by_reason = true;
         } else if kind == SweepKind::Retry {
             let range = id.map_or(SeqRange::until(sweep.from, sweep.end), |id| {
                 seq_of(&id).map(SeqRange::single)
@@ -193,7 +198,8 @@ impl Sweep {
         };
         let mut dry_run = DryRun {
             left_out: SeqSet::default(),
-            matches: self.only.clone().filter(|_| self.is_by_reason).unwrap_or_default(),
+            matching: self.matching.clone(),
+            matches: self.matching.as_ref().and(self.only.clone()).unwrap_or_default(),
             given_up,
             given_up_total: leader.topic.state.given_up().total(),
         };

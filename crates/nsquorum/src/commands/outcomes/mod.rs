@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io::{ErrorKind, Write as _};
 
 use anyhow::Context as _;
-use nsquorum_api::v1::MessageOutcome;
+use nsquorum_api::v1::{GetOverview, MessageOutcome};
 use nsquorum_api::{ErrorCode, Id, Peek, Position};
 use nsquorum_display::{counted, number};
 use nsquorum_node::process::complaint::complain;
@@ -62,8 +62,19 @@ fn has_no_reader(error: &std::io::Error) -> bool {
     error.kind() == ErrorKind::BrokenPipe
 }
 
+/// Whether a border is a time that lies ahead, by the clock of this machine or that of the nodes.
+async fn ends_later(nodes: &Nodes, until: Position) -> anyhow::Result<bool> {
+    /// A node's overview may be this old, in nanoseconds.
+    const OVERVIEW_AGE_MAX: u64 = 2_000_000_000;
+    let Position::Time(until) = until else {
+        return Ok(false);
+    };
+    let of_nodes = nodes.answer(&GetOverview {}).await?.content.time;
+    Ok(until > typed::now() || until.0 > of_nodes.0 + OVERVIEW_AGE_MAX)
+}
+
 async fn list(nodes: &Nodes, wanted: Wanted, form: Form) -> anyhow::Result<Summary> {
-    let began = typed::now();
+    let is_open_in_time = ends_later(nodes, wanted.until).await?;
     let next_id = settings_of(nodes, &wanted.topic).await?.next_id;
     let (start, until, period) = (Start::of(&wanted), wanted.until, Period::of(&wanted));
     let mut summary = Summary {
@@ -73,7 +84,7 @@ async fn list(nodes: &Nodes, wanted: Wanted, form: Form) -> anyhow::Result<Summa
             Position::Begin => false,
             Position::End => true,
             Position::Id(id) => id > next_id,
-            Position::Time(time) => time > began,
+            Position::Time(_) => is_open_in_time,
         },
         ..Summary::default()
     };

@@ -39,7 +39,7 @@ impl Queue {
                 }
                 // Earlier versions of the state cannot store the reason.
                 let failure = if step.has_endings() {
-                    channel.failure(seq).cloned()
+                    channel.last_failure(seq).cloned()
                 } else {
                     None
                 };

@@ -1,7 +1,7 @@
 //! Messages are counted and selected by the kinds of their last failures.
 
 use nsquorum_api::v1::Groups;
-use nsquorum_api::{ChangeOptions, Grouping, Id, Selection, StateFilter, TopicChange};
+use nsquorum_api::{ChangeOptions, ErrorCode, Grouping, Id, Selection, StateFilter, TopicChange};
 
 use super::rig::{REQ, Rig};
 use crate::administration::operation::{Answer, Consumption, Operation};
@@ -105,6 +105,16 @@ fn a_redriven_letter_that_times_out_leaves_the_group_of_its_reason() {
 }
 
 #[test]
+fn a_given_up_message_does_not_return_to_an_earlier_reason() {
+    let (mut rig, worker) = failed("", 1, |_| "declined".to_owned());
+    for _ in 0..4 {
+        rig.end(worker, 1, REQ);
+    }
+    rig.end(worker, 1, LeaseOutcome::Finished);
+    assert_eq!(dead_groups(&mut rig), ["1 Given up"]);
+}
+
+#[test]
 fn only_failed_messages_count_and_a_view_shows_only_the_dead_ones() {
     let (mut rig, worker) = failed("max_attempts=2&retry=1h", 2, |_| "declined".to_owned());
     rig.ready(worker, 0);
@@ -129,6 +139,9 @@ fn a_change_takes_what_its_preview_has_matched_although_reasons_have_changed_sin
         as_of,
         ..ChangeOptions::default()
     };
+    for other in [discard("503"), TopicChange::Discard(channel("billing"), Selection::All)] {
+        assert_eq!(rig.change(other, bounded).unwrap_err().code, ErrorCode::Changed);
+    }
     assert_eq!(rig.change(discard("422"), bounded).unwrap().count, Some(1));
     assert_eq!(rig.peek_ids("channel=billing&state=dead"), [1, 2]);
 }
