@@ -124,8 +124,10 @@ impl FailureKinds {
     pub fn add(&mut self, seq: Seq, reason: &str) {
         let Split { pattern, values } = Split::of(reason);
         let is_known = |variants: &Variants| {
-            let fits = |(known, value): (&Box<str>, &Box<str>)| **known == *MASK || known == value;
-            variants.0.keys().any(|known| known.iter().zip(&values).all(fits))
+            variants.0.keys().any(|known| {
+                let mut pairs = known.iter().zip(&values);
+                pairs.all(|(known, value)| **known == *MASK || known == value)
+            })
         };
         let always_fits = [TIMED_OUT, DISCONNECTED, NO_REASON, FURTHER_KINDS].contains(&reason);
         if self.count >= KINDS_MAX && !always_fits && !self.by_pattern.get(&pattern).is_some_and(is_known) {
