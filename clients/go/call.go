@@ -45,10 +45,12 @@ func (c *call) mayBeStored() bool { return !c.unknownSince.IsZero() }
 
 // ask fails with *Refused or *Unavailable. read gets a node's 200, and fails if that has the wrong form.
 func (c *call) ask(ctx context.Context, req request, read func(*response) error) error {
+	topic := req.query.Get("topic")
+	c.cluster.seekLeader(ctx, topic)
 	if err := ctx.Err(); err != nil {
 		return &Unavailable{"NO_ANSWER", "the request was not sent: " + err.Error(), c.mayBeStored(), err}
 	}
-	target, isSought := c.cluster.firstFor(req.query.Get("topic"))
+	target, isSought := c.cluster.firstFor(topic)
 	if isSought {
 		c.seekingLeft = len(c.cluster.nodes)
 	}
@@ -114,7 +116,7 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	headers, isSeeking := names.headers(), c.seekingLeft > 0
 	if isSeeking {
 		c.seekingLeft--
-		headers += "X-NSQ-Seeks-Leader: true\r\n"
+		headers += seeksLeaderHeader
 	}
 	silence := req.wait + silenceMax + time.Duration(len(req.body))*silencePerByte
 	answer, failed := target.send(ctx, req.encode(target.authority, token, headers), silence)

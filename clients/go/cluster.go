@@ -1,6 +1,9 @@
 package nsquorum
 
 import (
+	"context"
+	"net/http"
+	"net/url"
 	"sync"
 	"time"
 )
@@ -12,6 +15,9 @@ const (
 	searchPause = time.Minute
 	// How long searches skip a node that forwards or has failed. Each request to a hanging node waits for seconds.
 	skipFailedFor = time.Minute
+	probeMax      = time.Second
+	// A forwarding node refuses a request with this header.
+	seeksLeaderHeader = "X-NSQ-Seeks-Leader: true\r\n"
 )
 
 // A cluster chooses the node that gets a request first.
@@ -33,6 +39,7 @@ type search struct {
 	// The nodes that have said in this round that another node leads the topic.
 	notLeaders  map[*node]bool
 	pausedUntil time.Time
+	isProbing   bool
 }
 
 func newCluster(config Config) (*cluster, error) {
@@ -94,20 +101,64 @@ func (c *cluster) noteAnswer(topic string, from *node, answer *response, isRetry
 	case answer.Header.Get("X-Nsq-Not-Leader") != "true":
 		search.notLeaders = nil
 	case time.Now().After(search.pausedUntil):
-		c.moveOn(search)
+		if search.notLeaders == nil {
+			search.notLeaders = map[*node]bool{}
+		}
+		search.notLeaders[from] = true
 	}
 }
 
-func (c *cluster) moveOn(search *search) {
-	if search.notLeaders == nil {
-		search.notLeaders = map[*node]bool{}
+// seekLeader moves the topic only to a node that answers a ping. Unlike a publish, a ping is safe to abandon.
+func (c *cluster) seekLeader(ctx context.Context, topic string) {
+	if ctx.Err() != nil {
+		return
 	}
-	search.notLeaders[search.node] = true
-	if next := c.nextUsable(search.node, search.notLeaders); next != nil {
-		search.node = next
-	} else {
+	next := c.beginProbe(topic)
+	if next == nil {
+		return
+	}
+	limit := probeMax
+	if deadline, ok := ctx.Deadline(); ok {
+		// A probe leaves most of the call's time to the request itself.
+		limit = smaller(limit, time.Until(deadline)/4)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	ping := request{method: http.MethodGet, path: "/ping", query: url.Values{"wait": {"false"}}}
+	answer, failed := next.send(ctx, ping.encode(next.authority, c.token.get(), seeksLeaderHeader), limit)
+	c.endProbe(topic, next, failed == nil && answer.StatusCode == http.StatusOK)
+}
+
+// beginProbe returns the node to try next, or nil if the topic stays. Concurrent requests stay where they are served.
+func (c *cluster) beginProbe(topic string) *node {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	search := c.searches[topic]
+	if search == nil || search.isProbing || !search.notLeaders[search.node] {
+		return nil
+	}
+	next := c.nextUsable(search.node, search.notLeaders)
+	if next == nil {
 		search.notLeaders = nil
 		search.pausedUntil = time.Now().Add(searchPause)
+		return nil
+	}
+	search.isProbing = true
+	return next
+}
+
+// endProbe moves no topic away from a node that has failed the probe, because the node may only be slow.
+func (c *cluster) endProbe(topic string, probed *node, isHealthy bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !isHealthy {
+		c.skippedUntil[probed] = time.Now().Add(skipFailedFor)
+	}
+	if search := c.searches[topic]; search != nil {
+		search.isProbing = false
+		if isHealthy {
+			search.node = probed
+		}
 	}
 }
 

@@ -13,9 +13,11 @@ import (
 )
 
 type request struct {
-	path  string
-	query url.Values
-	body  []byte
+	// It is empty for POST.
+	method string
+	path   string
+	query  url.Values
+	body   []byte
 	// How long a healthy node may hold the request.
 	wait time.Duration
 }
@@ -25,8 +27,9 @@ func (r request) encode(authority, token, headers string) []byte {
 	if token != "" {
 		headers += "Authorization: Bearer " + token + "\r\n"
 	}
-	const form = "POST %s?%s HTTP/1.1\r\nHost: %s\r\n%sUser-Agent: nsquorum-go\r\nContent-Length: %d\r\n\r\n"
-	return append(fmt.Appendf(nil, form, r.path, r.query.Encode(), authority, headers, len(r.body)), r.body...)
+	const form = "%s %s?%s HTTP/1.1\r\nHost: %s\r\n%sUser-Agent: nsquorum-go\r\nContent-Length: %d\r\n\r\n"
+	method := valueOr(r.method, http.MethodPost)
+	return append(fmt.Appendf(nil, form, method, r.path, r.query.Encode(), authority, headers, len(r.body)), r.body...)
 }
 
 // A busy worker would otherwise spend half of its time collecting garbage.

@@ -72,6 +72,15 @@ class Request(http.server.BaseHTTPRequestHandler):
         if self.path.startswith(self.server.path):
             step = next(self.server.script, self.server.usual_step)
             self.server.requests.append(self)
+        self.take(step)
+
+    def do_GET(self):
+        """The libraries send GET only to /ping."""
+        self.body = b""
+        self.server.pings.append(self)
+        self.take(self.server.ping_step)
+
+    def take(self, step):
         answer = step(self) if callable(step) else step
         if answer:
             with contextlib.suppress(ConnectionError):
@@ -119,7 +128,7 @@ class Proxy(http.server.ThreadingHTTPServer):
     """Each request to `path` takes a step of `script`: an answer, or a function that gives one or hangs up.
 
     After the script, each request to `path` takes `usual_step`, which a scene may change at any time. A scene may
-    also change `node`, to which the proxy passes requests on.
+    also change `node`, to which the proxy passes requests on. Pings take `ping_step`, and are not among `requests`.
     """
 
     request_queue_size = 128
@@ -127,11 +136,13 @@ class Proxy(http.server.ThreadingHTTPServer):
     def __init__(self, cluster, path, script=(), usual_step=pass_on, address=("127.0.0.1", 0), handler=Request):
         super().__init__(address, handler)
         self.usual_step = usual_step
+        self.ping_step = pass_on
         self.cluster = cluster
         self.node = cluster.nodes[0]
         self.path = path
         self.script = iter(script)
         self.requests = []
+        self.pings = []
         self.url = f"http://{address[0]}:{self.server_port}"
         threading.Thread(target=self.serve_forever, daemon=True).start()
 

@@ -12,7 +12,7 @@ from proxy import Answer, HeldAnswer, Proxy, Request, node_error
 
 
 class Addresses:
-    """A proxy before each given node. `visits` has the number of the proxy for each request."""
+    """A proxy before each given node. `visits` has the number of the proxy for each request but pings."""
 
     def __init__(self, cluster: Cluster, nodes: list[Node]) -> None:
         self.cluster = cluster
@@ -63,14 +63,34 @@ def finish(worker: Worker, count: int) -> None:
 
 class Leaders(unittest.TestCase):
     @with_each_library
-    def test_publishes_move_to_the_leader_without_an_extra_request(self, driver: Driver, cluster: Cluster) -> None:
+    def test_publishes_move_to_the_leader_with_one_ping_for_each_move(self, driver: Driver, cluster: Cluster) -> None:
         topic = cluster.new_topic()
         addresses = leader_last(cluster, topic)
         shop = addresses.client(driver, "shop")
         expect(shop.publish_batch(topic, ["x"]), outcome="ok")
         publish(shop, topic, 4)
         self.assertEqual(addresses.visits, [0, 1, 2, 2, 2])
+        self.assertEqual([len(proxy.pings) for proxy in addresses.proxies], [0, 1, 1])
         self.assertEqual(cluster.states(topic), ["waiting"] * 5)
+
+    @with_each_library
+    def test_the_search_risks_no_message_at_a_hanging_address(self, driver: Driver, cluster: Cluster) -> None:
+        topic = cluster.new_topic()
+        addresses = leader_last(cluster, topic)
+        held = HeldAnswer()
+        self.addCleanup(held.released.set)
+        hanging = addresses.proxies[1]
+        hanging.usual_step = held
+        hanging.ping_step = held
+        shop = addresses.client(driver, "shop")
+        for _ in range(4):
+            # This timeout ends before silence counts as a failure.
+            expect(shop.publish(topic, "x", timeout=5), outcome="ok")
+        self.assertEqual(addresses.visits, [0, 0, 2, 2])
+        self.assertEqual(cluster.states(topic), ["waiting"] * 4)
+        publish(shop, cluster.new_topic(), 3)
+        self.assertEqual(hanging.requests, [])
+        self.assertEqual(len(hanging.pings), 1)
 
     @with_each_library
     def test_a_worker_moves_to_the_leader(self, driver: Driver, cluster: Cluster) -> None:
@@ -162,12 +182,13 @@ class ForwardingNode(unittest.TestCase):
         addresses = self.host_second(cluster, topic)
         shop = addresses.client(driver, "shop")
         publish(shop, topic, 3)
-        self.assertEqual(addresses.visits, [0, 1, 2, 2])
+        self.assertEqual(addresses.visits, [0, 0, 2])
         # Another topic still begins at the client's own address.
         other = cluster.new_topic()
         publish(shop, other, 3)
-        self.assertEqual(addresses.visits[4], 0)
-        self.assertEqual([request.answer.status for request in addresses.proxies[1].requests], [409])
+        self.assertEqual(addresses.visits[3], 0)
+        self.assertEqual([ping.answer.status for ping in addresses.proxies[1].pings], [409])
+        self.assertEqual(addresses.proxies[1].requests, [])
         self.assertEqual(cluster.states(topic), ["waiting"] * 3)
 
     @with_each_library
@@ -178,7 +199,7 @@ class ForwardingNode(unittest.TestCase):
         worker = addresses.client(driver, "billing").worker(topic)
         finish(worker, 2)
         worker.stop_after(worker.take())
-        self.assertEqual(addresses.visits[:4], [0, 1, 2, 2])
+        self.assertEqual(addresses.visits[:4], [0, 0, 2, 2])
         self.assertIsNone(worker.health().last_error)
         self.assertEqual(driver.log_lines(topic), [])
         cluster.until_states(topic)
@@ -186,11 +207,10 @@ class ForwardingNode(unittest.TestCase):
     @with_each_library
     def test_its_refusal_leaves_no_doubt_about_the_message(self, driver: Driver, cluster: Cluster) -> None:
         topic = cluster.new_topic()
-        addresses = self.host_second(cluster, topic)
-        shop = addresses.client(driver, "shop")
-        publish(shop, topic)
-        addresses.proxies[2].usual_step = node_error(400, "BAD_MESSAGE")
+        addresses, shop = self.host_after_leader(driver, cluster, topic)
+        addresses.proxies[0].usual_step = node_error(400, "BAD_MESSAGE")
         expect(shop.publish(topic, "x"), outcome="refused", code="BAD_MESSAGE")
+        self.assertEqual(addresses.proxies[2].requests[0].answer.status, 409)
 
     @with_each_library
     def test_a_retry_after_the_leaders_failure_passes_it(self, driver: Driver, cluster: Cluster) -> None:

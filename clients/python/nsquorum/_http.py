@@ -31,6 +31,7 @@ class Request:
     body: bytes = b""
     wait_s: float = 0
     """How long a healthy node may hold the request."""
+    method: str = "POST"
 
     def as_repeat(self, age_s: float) -> "Request":
         """After its id, a publish says how long ago the first attempt began that may have stored it."""
@@ -40,7 +41,7 @@ class Request:
         return replace(self, body=self.body[:CALL_ID_BYTES] + age + self.body[CALL_ID_BYTES + len(age) :])
 
     def encode(self, node: Node, headers: Mapping[str, str]) -> bytes:
-        head = f"POST {self.path}?{encode_query(self.query)} HTTP/1.1\r\nHost: {node.authority}\r\n"
+        head = f"{self.method} {self.path}?{encode_query(self.query)} HTTP/1.1\r\nHost: {node.authority}\r\n"
         if node.token.text:
             head += f"Authorization: Bearer {node.token.text}\r\n"
         for name, value in headers.items():

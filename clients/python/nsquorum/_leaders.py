@@ -27,6 +27,7 @@ class Search:
     not_leaders: set[Node] = field(default_factory=set)
     """The addresses that have said in this round that another node leads the topic."""
     paused_until: float = -math.inf
+    is_probing: bool = False
 
 
 class Leaders:
@@ -53,7 +54,31 @@ class Leaders:
             if not is_led_elsewhere:
                 search.not_leaders.clear()
             elif time.monotonic() >= search.paused_until:
-                self._move_on(search)
+                search.not_leaders.add(node)
+
+    def begin_probe(self, topic: str) -> Node | None:
+        """The address to try next, if the topic should move. Concurrent requests stay where they are served."""
+        with LOCK:
+            search = self._searches.get(topic)
+            if not search or search.is_probing or search.node not in search.not_leaders:
+                return None
+            untried = [node for node in self._usable_after(search.node) if node not in search.not_leaders]
+            if not untried:
+                search.not_leaders.clear()
+                search.paused_until = time.monotonic() + SEARCH_PAUSE_S
+                return None
+            search.is_probing = True
+            return untried[0]
+
+    def end_probe(self, topic: str, node: Node, *, is_healthy: bool) -> None:
+        """A failed probe moves no topic away from the address, which may only be slow."""
+        with LOCK:
+            if not is_healthy:
+                self._skipped_until[node] = time.monotonic() + SKIP_S
+            if search := self._searches.get(topic):
+                search.is_probing = False
+                if is_healthy:
+                    search.node = node
 
     def skip(self, node: Node) -> None:
         """All topics leave the address, so that they do not each wait for a hanging node."""
@@ -70,15 +95,6 @@ class Leaders:
                 self._searches.clear()
             self._searches[topic] = Search(node)
         return self._searches[topic]
-
-    def _move_on(self, search: Search) -> None:
-        search.not_leaders.add(search.node)
-        untried = [node for node in self._usable_after(search.node) if node not in search.not_leaders]
-        if untried:
-            search.node = untried[0]
-        else:
-            search.not_leaders.clear()
-            search.paused_until = time.monotonic() + SEARCH_PAUSE_S
 
     def _after(self, node: Node) -> list[Node]:
         index = self._nodes.index(node)

@@ -32,6 +32,12 @@ TICK_S = 0.1
 BUDGET_MAX = 20
 BUDGET_PER_S = 2
 FAILURES_PER_WARNING = 5
+PROBE_MAX_S = 1
+# A probe leaves most of the call's time to the request itself.
+PROBE_SHARE_MAX = 0.25
+PING = Request("/ping", {"wait": "false"}, method="GET")
+# A forwarding node refuses a request with this header.
+SEEKS_LEADER = {"X-NSQ-Seeks-Leader": "true"}
 
 
 class Budget:
@@ -65,6 +71,25 @@ class Cluster:
         self._leaders = Leaders(nodes) if prefer_leader else None
         # How long cancelled requests have waited in all, since the node's latest answer.
         self._waited_in_vain_s = dict.fromkeys(nodes, 0.0)
+
+    def seek_leader(self, topic: str | None, deadline: float) -> Steps[None]:
+        """Moves the topic only to an address that answers a ping. Unlike a publish, a ping is safe to abandon."""
+        if not self._leaders or not topic:
+            return
+        now = time.monotonic()
+        limit_s = min(PROBE_MAX_S, (deadline - now) * PROBE_SHARE_MAX)
+        node = self._leaders.begin_probe(topic) if limit_s > 0 else None
+        if not node:
+            return
+        is_healthy = False
+        try:
+            send = Send(node, PING.encode(node, SEEKS_LEADER), now + limit_s, limit_s)
+            response = yield send
+            is_healthy = isinstance(response, Response) and response.status == 200
+            if isinstance(response, NoResponse) and send.address:
+                node.addresses.note_failure(send.address)
+        finally:
+            self._leaders.end_probe(topic, node, is_healthy=is_healthy)
 
     def first_for(self, topic: str | None) -> Node:
         if self._leaders and topic:
@@ -129,7 +154,9 @@ class Call:
 
     def ask(self, request: Request, read: Callable[[Response], T]) -> Steps[T]:
         """`read` gets a node's 200, and raises if that has the wrong form."""
-        node = self.cluster.first_for(request.query.get("topic"))
+        topic = request.query.get("topic")
+        yield from self.cluster.seek_leader(topic, self.deadline)
+        node = self.cluster.first_for(topic)
         # A forwarding node's OK means one disk. So a call that the search has moved takes it only in a later round.
         seeking_tries = 0 if node is self.cluster.preferred else len(self.cluster.nodes)
         denying: set[Node] = set()
@@ -202,7 +229,7 @@ class Call:
         silence_s = request.wait_s + SILENCE_MAX_S + len(request.body) / UPLOAD_BYTES_PER_S
         headers = names.headers()
         if is_seeking:
-            headers["X-NSQ-Seeks-Leader"] = "true"
+            headers.update(SEEKS_LEADER)
         send = Send(node, request.encode(node, headers), self.deadline, silence_s)
         try:
             response = yield send

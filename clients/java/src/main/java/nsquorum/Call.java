@@ -17,8 +17,6 @@ final class Call {
     // How often a waiting call looks at the budget, and whether it is cancelled.
     private static final long TICK_MS = 100;
     private static final int FAILURES_PER_WARNING = 5;
-    // A forwarding node refuses such a request. Its OK means one disk, so a search must not store a message there.
-    private static final String SEEKS_LEADER_HEADER = "X-NSQ-Seeks-Leader";
 
     private final Cluster cluster;
     private final Budget budget;
@@ -73,9 +71,10 @@ final class Call {
     }
 
     private <T> T ask(Request request, Function<Response, T> read, long attemptsMax) throws Refused, Unavailable {
-        if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
-            throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored());
-        }
+        checkMaySend();
+        cluster.seekLeader(request, deadline);
+        // An interrupt or a stop may have come during a probe.
+        checkMaySend();
         Node node = cluster.firstFor(request);
         // Only the first round, so that a forwarding node remains the fallback when the cluster is down.
         int seekingLeft = node.equals(cluster.preferred().get()) ? 0 : cluster.nodes().size();
@@ -90,7 +89,7 @@ final class Call {
             Request sent = prepare(request);
             if (isSeeking) {
                 seekingLeft--;
-                sent = sent.withHeader(SEEKS_LEADER_HEADER, "true");
+                sent = sent.seekingLeader();
             }
             try {
                 T result = attempt(node, sent, token, read, failures > 0);
@@ -132,6 +131,12 @@ final class Call {
                 }
                 pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
             }
+        }
+    }
+
+    private void checkMaySend() throws Unavailable {
+        if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
+            throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored());
         }
     }
 

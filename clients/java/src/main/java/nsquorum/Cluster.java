@@ -11,9 +11,33 @@ record Cluster(
         Optional<Leaders> leaders,
         Token token,
         Transport transport) {
+    private static final long PROBE_MAX_MS = 1000;
 
     Cluster(List<Node> nodes, Optional<Leaders> leaders, Token token) {
         this(nodes, new AtomicReference<>(nodes.get(0)), leaders, token, new Transport());
+    }
+
+    /** Moves the topic only to an address that answers a ping. Unlike a publish, a ping is safe to abandon. */
+    void seekLeader(Request request, long deadline) {
+        if (leaders.isEmpty() || request.topic().isEmpty()) {
+            return;
+        }
+        String topic = request.topic().get();
+        Optional<Node> next = leaders.get().beginProbe(topic);
+        if (next.isPresent()) {
+            leaders.get().endProbe(topic, next.get(), answersPing(next.get(), deadline));
+        }
+    }
+
+    private boolean answersPing(Node node, long deadline) {
+        long now = Time.now();
+        // A probe leaves most of the call's time to the request itself.
+        long limitMs = Math.min(PROBE_MAX_MS, (deadline - now) / 4);
+        try {
+            return transport.send(node, Request.PING.seekingLeader(), token.value(), now + limitMs).status() == 200;
+        } catch (Failure noAnswer) {
+            return false;
+        }
     }
 
     Node firstFor(Request request) {

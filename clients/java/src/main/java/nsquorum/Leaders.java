@@ -22,6 +22,7 @@ final class Leaders {
         final Set<Node> notLeaders = new HashSet<>();
         Node node;
         long pausedUntil;
+        boolean isProbing;
 
         Search(Node node) {
             this.node = node;
@@ -52,7 +53,37 @@ final class Leaders {
         if (!response.isLedElsewhere()) {
             search.notLeaders.clear();
         } else if (Time.now() >= search.pausedUntil) {
-            moveOn(search);
+            search.notLeaders.add(node);
+        }
+    }
+
+    /** The address to try next, if the topic should move. Concurrent requests stay where they are served. */
+    synchronized Optional<Node> beginProbe(String topic) {
+        Search search = searches.get(topic);
+        if (search == null || search.isProbing || !search.notLeaders.contains(search.node)) {
+            return Optional.empty();
+        }
+        Optional<Node> next =
+                usableAfter(search.node).stream().filter(node -> !search.notLeaders.contains(node)).findFirst();
+        if (next.isEmpty()) {
+            search.notLeaders.clear();
+            search.pausedUntil = Time.now() + SEARCH_PAUSE_MS;
+        }
+        search.isProbing = next.isPresent();
+        return next;
+    }
+
+    /** A failed probe moves no topic away from the address, which may only be slow. */
+    synchronized void endProbe(String topic, Node node, boolean isHealthy) {
+        if (!isHealthy) {
+            skippedUntil.put(node, Time.now() + SKIP_FAILED_MS);
+        }
+        Search search = searches.get(topic);
+        if (search != null) {
+            search.isProbing = false;
+            if (isHealthy) {
+                search.node = node;
+            }
         }
     }
 
@@ -76,18 +107,6 @@ final class Leaders {
             searches.put(topic, new Search(node));
         }
         return searches.get(topic);
-    }
-
-    private void moveOn(Search search) {
-        search.notLeaders.add(search.node);
-        List<Node> untried =
-                usableAfter(search.node).stream().filter(node -> !search.notLeaders.contains(node)).toList();
-        if (untried.isEmpty()) {
-            search.notLeaders.clear();
-            search.pausedUntil = Time.now() + SEARCH_PAUSE_MS;
-        } else {
-            search.node = untried.get(0);
-        }
     }
 
     private List<Node> after(Node node) {

@@ -11,6 +11,7 @@ import java.util.StringJoiner;
 /** {@code waitMs} is how long a healthy node may hold the request. */
 record Request(String path, Map<String, String> query, Map<String, String> headers, byte[] body, long waitMs) {
     static final int CALL_ID_BYTES = 16;
+    static final Request PING = new Request("/ping", Map.of("wait", "false"), Map.of(), new byte[0], 0);
 
     static Request post(String path, Map<String, String> query, byte[] body) {
         return new Request(path, query, Map.of(), body, 0);
@@ -20,6 +21,11 @@ record Request(String path, Map<String, String> query, Map<String, String> heade
         Map<String, String> more = new HashMap<>(headers);
         more.put(name, value);
         return new Request(path, query, more, body, waitMs);
+    }
+
+    /** A forwarding node refuses such a request. Its OK means one disk, so a search must not store a message there. */
+    Request seekingLeader() {
+        return withHeader("X-NSQ-Seeks-Leader", "true");
     }
 
     /** After its id, a publish says how long ago the first attempt began that may have stored it. */
@@ -37,6 +43,10 @@ record Request(String path, Map<String, String> query, Map<String, String> heade
 
     boolean isPublish() {
         return path.equals("/publish");
+    }
+
+    String method() {
+        return path.equals(PING.path) ? "GET" : "POST";
     }
 
     String target() {

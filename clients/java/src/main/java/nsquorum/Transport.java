@@ -48,7 +48,7 @@ final class Transport {
     }
 
     private static ClassicHttpRequest encodeHead(Node node, Request request, String token) {
-        var head = new BasicClassicHttpRequest("POST", null, null, request.target());
+        var head = new BasicClassicHttpRequest(request.method(), null, null, request.target());
         head.addHeader("Host", node.authority());
         head.addHeader("User-Agent", "nsquorum-java");
         head.addHeader("Content-Length", request.body().length);
