@@ -182,6 +182,9 @@ pub struct FailureReason {
     pub reason: String,
     /// When it was given.
     pub time: Timestamp,
+    /// Whether the message has failed again since, without a reason. Groups and `match` then ignore this one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub earlier: bool,
 }
 
 /// One line of the answer to `/messages`.
@@ -227,7 +230,7 @@ pub struct Message {
     /// When it is due, if it waits for a retry or its producer has deferred it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due: Option<Timestamp>,
-    /// The reason that a consumer of the channel has given for its last failure.
+    /// The newest reason that a consumer of the channel has given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<FailureReason>,
     /// Whether an administrator has finished it, so that a seek of the channel skips it.

@@ -103,7 +103,7 @@ pub struct Whereabouts {
     pub holder: Option<String>,
     /// When it is due, while it is deferred.
     pub due: Option<Timestamp>,
-    /// The reason that a consumer has given for its last failure.
+    /// The newest reason that a consumer has given.
     pub failure: Option<FailureReason>,
     /// Whether an administrator has finished it.
     #[serde(default)]

@@ -625,6 +625,7 @@ fn message_to_wire(message: Message) -> messages::PeekedMessage {
         due: message.due.map(|due| due.0),
         given_up: message.given_up.map(|time| time.0),
         failure_time: message.failure.as_ref().map_or(0, |failure| failure.time.0),
+        is_failure_earlier: message.failure.as_ref().is_some_and(|failure| failure.earlier),
         failure: message.failure.map(|failure| failure.reason),
         withdrawn: message.withdrawn,
         key_released: message.key_released,
@@ -657,6 +658,7 @@ fn message_from_wire(message: messages::PeekedMessage) -> Result<Message, WireEr
         failure: message.failure.map(|reason| FailureReason {
             reason,
             time: Timestamp(message.failure_time),
+            earlier: message.is_failure_earlier,
         }),
         withdrawn: message.withdrawn,
         key_released: message.key_released,

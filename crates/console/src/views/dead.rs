@@ -339,14 +339,11 @@ fn letter_rows(context: &Context<'_>, letter: &Message, parked: Option<&Vec<Mess
         .as_ref()
         .map(|key| wrapped("group row", parts::key(key).class("b") + behind));
     let cause = tag("bad", letter.death.as_ref().map_or("Failed", cause));
+    let reason = letter.failure.as_ref().filter(|failure| !failure.earlier);
     let own = nav_link(
         context.query.with("id", &letter.id.to_string()),
         parked.is_some(),
-        cells(letter, cause)
-            + letter
-                .failure
-                .as_ref()
-                .map(|failure| small(&failure.reason).class("clip why")),
+        cells(letter, cause) + reason.map(|failure| small(&failure.reason).class("clip why")),
     );
     let followers = parked.into_iter().flatten().map(|message| {
         let target = href(
@@ -410,9 +407,10 @@ fn open_letter(context: &Context<'_>, letter: &Message, whole: &MessageDetail) -
         + tag("bad", "Dead letter");
     let mut blocks = vec![Block::Row("head row", title), Block::Group("steps", steps)];
     if let Some(failure) = &letter.failure {
+        let label = if failure.earlier { "Earlier reason" } else { "Reason" };
         blocks.push(Block::Row(
             "bar row",
-            small("Reason") + text(&failure.reason).class("free"),
+            small(label) + text(&failure.reason).class("free"),
         ));
     }
     blocks.extend((!others.is_empty()).then(|| Block::Row("bar row", small("Other channels") + others)));

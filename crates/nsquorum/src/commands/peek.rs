@@ -196,7 +196,8 @@ fn line(message: &Message) -> String {
     );
     words.extend(message.due.map(|due| format!("due={:.19}Z", due.to_string())));
     if let Some(failure) = &message.failure {
-        words.push(format!("reason={:?}", failure.reason));
+        let label = if failure.earlier { "earlier_reason" } else { "reason" };
+        words.push(format!("{label}={:?}", failure.reason));
     }
     // Most messages of a backlog wait for a consumer, and a deferred one shows its time.
     let is_telling = |cause: &WaitCause| !matches!(cause, WaitCause::Consumer | WaitCause::DueTime);

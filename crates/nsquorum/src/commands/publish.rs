@@ -155,11 +155,14 @@ async fn publish(args: &PubArgs, body: Option<&[u8]>, has_rule: bool) -> anyhow:
 
 /// HTTP is unreachable, or its guards or a proxy have refused. For nsqd's refusals, only TCP names the limit.
 fn tcp_may_work(error: &anyhow::Error) -> bool {
-    error.is::<Unreached>()
-        || error.is::<NotANode>()
-        || error
-            .downcast_ref()
-            .is_some_and(|refusal: &Refusal| refusal.code == ErrorCode::Other && !refusal.status.is_server_error())
+    let bare_codes = [
+        ErrorCode::Other,
+        ErrorCode::InvalidDefer,
+        ErrorCode::MsgTooBig,
+        ErrorCode::MsgEmpty,
+    ];
+    let is_bare = |refusal: &Refusal| bare_codes.contains(&refusal.code) && !refusal.status.is_server_error();
+    error.is::<Unreached>() || error.is::<NotANode>() || error.downcast_ref().is_some_and(is_bare)
 }
 
 async fn over_http(args: &PubArgs, body: &[u8]) -> anyhow::Result<Published> {

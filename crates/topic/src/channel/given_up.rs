@@ -29,6 +29,8 @@ pub struct GivenUpMessage {
     pub at: LogTime,
     /// The last reason that a consumer had given. The log may lose it when the message is written again.
     pub failure: Option<Failure>,
+    /// Whether it had failed again after that reason, without one.
+    pub is_reason_earlier: bool,
     /// The log clock, without the time between leaders. The previous release lets the message expire by it.
     time_without_downtime: LogTime,
 }
@@ -42,6 +44,7 @@ pub(crate) struct SuspectFinish {
     pub(crate) time: LogTime,
     pub(crate) wall_time: LogTime,
     pub(crate) failure: Option<Failure>,
+    pub(crate) is_reason_earlier: bool,
 }
 
 /// What is remembered of a channel's newest messages.
@@ -122,10 +125,11 @@ impl GivenUp {
         self.lists.get(&channel)?.by_seq.get(&seq)
     }
 
-    /// The reasons that are known of a channel's messages.
+    /// The reasons that are known of the last failures of a channel's messages.
     pub fn reasons(&self, channel: ChannelIncarnation) -> impl Iterator<Item = (Seq, &str)> {
         let messages = self.lists.get(&channel).into_iter().flat_map(|list| &list.by_seq);
-        messages.filter_map(|(seq, message)| Some((*seq, &*message.failure.as_ref()?.reason)))
+        let explained = messages.filter(|(_, message)| !message.is_reason_earlier);
+        explained.filter_map(|(seq, message)| Some((*seq, &*message.failure.as_ref()?.reason)))
     }
 
     /// What a channel has given up from this number on, ascending.
@@ -156,6 +160,7 @@ impl GivenUp {
             index: finish.index,
             at: finish.wall_time,
             failure: finish.failure,
+            is_reason_earlier: finish.is_reason_earlier,
             time_without_downtime: LogTime::new(finish.time.get().saturating_sub(self.skipped)),
         };
         self.total = self.total.saturating_add(1);
@@ -304,7 +309,8 @@ impl GivenUp {
 
     /// `u64 total, u64 forgotten, u64 skipped; u32 messages, each u64 channel, u64 number, u64 ordinal, u16 attempts,
     /// u64 index, u64 wall time, u64 log time without what was skipped`. From version 11 on, each then has `u8 1 if it
-    /// has a reason, and then u64 wall time, u8 bytes of the reason, the reason`.
+    /// has a reason, and then u64 wall time, u8 bytes of the reason, the reason`. From version 12 on, 2 in place of
+    /// that 1 marks an earlier reason.
     pub(crate) fn encode(&self, has_reasons: bool, out: &mut Vec<u8>) {
         out.put_u64_le(self.total);
         out.put_u64_le(self.forgotten);
@@ -320,7 +326,7 @@ impl GivenUp {
                 out.put_u64_le(message.at.get());
                 out.put_u64_le(message.time_without_downtime.get());
                 if has_reasons {
-                    out.put_u8(u8::from(message.failure.is_some()));
+                    out.put_u8(u8::from(message.failure.is_some()) + u8::from(message.is_reason_earlier));
                 }
                 if let Some(failure) = &message.failure {
                     out.put_u64_le(failure.at.get());
@@ -366,8 +372,14 @@ impl GivenUp {
                 at: LogTime::new(reader.u64(what)?),
                 time_without_downtime: LogTime::new(reader.u64(what)?),
                 failure: None,
+                is_reason_earlier: false,
             };
-            if has_reasons && reader.flag(what)? {
+            let reason_mark = if has_reasons { reader.u8(what)? } else { 0 };
+            if reason_mark > 2 {
+                return Err(FormatError::Value { what });
+            }
+            message.is_reason_earlier = reason_mark == 2;
+            if reason_mark > 0 {
                 let at = LogTime::new(reader.u64(what)?);
                 let reason = read_reason(reader)?;
                 message.failure = Some(Failure { reason, at });

@@ -218,16 +218,15 @@ impl Channel {
         self.failures.get(&seq)
     }
 
-    /// The newest reason, unless the message has failed again without one.
-    pub fn last_failure(&self, seq: Seq) -> Option<&Failure> {
-        let failure = self.failure(seq)?;
-        (!self.failure_kinds.lacks_reason(seq)).then_some(failure)
+    /// Whether a message has failed again after its newest reason, without one.
+    pub fn is_reason_earlier(&self, seq: Seq) -> bool {
+        self.failures.contains_key(&seq) && self.failure_kinds.lacks_reason(seq)
     }
 
     /// The reasons of last failures that it has in full.
     pub fn reasons(&self) -> impl Iterator<Item = (Seq, &str)> {
-        let failed = self.failures.keys();
-        failed.filter_map(|seq| Some((*seq, &*self.last_failure(*seq)?.reason)))
+        let explained = self.failures.iter().filter(|(seq, _)| !self.is_reason_earlier(**seq));
+        explained.map(|(seq, failure)| (*seq, &*failure.reason))
     }
 
     /// The kinds of its unfinished messages' last failures.

@@ -104,7 +104,7 @@ fn use_route(node: &Node, route: Route, headers: &str) -> Answer {
     };
     let (query, body) = match route {
         Route::Topic | Route::Messages => ("topic=orders".to_owned(), json!(null)),
-        Route::Channel => ("topic=orders&channel=billing".to_owned(), json!(null)),
+        Route::Channel | Route::Groups => ("topic=orders&channel=billing".to_owned(), json!(null)),
         Route::Node => (format!("node={}", me()), json!(null)),
         Route::Message | Route::Body => ("topic=orders&id=0000000000000001".to_owned(), json!(null)),
         Route::Find => ("q=88213".to_owned(), json!(null)),

@@ -466,11 +466,13 @@ fn shown(
             }),
         due: due.map(|due| Timestamp(due.get())),
         failure: channel
-            .and_then(|channel| channel.last_failure(seq))
+            .and_then(|channel| channel.failure(seq))
             .or(given_up.and_then(|given_up| given_up.failure.as_ref()))
             .map(|failure| FailureReason {
                 reason: failure.reason.to_string(),
                 time: Timestamp(failure.at.get()),
+                earlier: channel.is_some_and(|channel| channel.is_reason_earlier(seq))
+                    || given_up.is_some_and(|given_up| given_up.is_reason_earlier),
             }),
         withdrawn: channel.is_some_and(|channel| channel.withdrawn().contains(seq)),
         given_up: given_up.map(|given_up| Timestamp(given_up.at.get())),

@@ -39,7 +39,7 @@ impl Queue {
                 }
                 // Earlier versions of the state cannot store the reason.
                 let failure = if step.has_endings() {
-                    channel.last_failure(seq).cloned()
+                    channel.failure(seq).cloned()
                 } else {
                     None
                 };
@@ -50,6 +50,7 @@ impl Queue {
                     time: step.time,
                     wall_time: step.wall_time,
                     failure,
+                    is_reason_earlier: channel.is_reason_earlier(seq),
                 };
                 if !channel.rules().drops_given_up {
                     self.given_up.add(id, finish, step.keeps_all_given_up());
