@@ -24,11 +24,11 @@ const OPEN: &str = "/ping /ready /info /stats /metrics /cluster/status /topic/se
     v1/channel v1/node v1/hosts v1/history v1/jobs v1/me v1/openapi.json v1/sign-in v1/sign-out";
 const OF_TOPIC: &str = "/pub /mpub /publish /topic/create /topic/delete /topic/empty /topic/pause /topic/unpause \
     /messages/export \
-    /topic/configure /topic/tombstone /messages v1/messages v1/groups v1/message v1/message/body v1/find create_topic \
+    /topic/configure /topic/tombstone /messages v1/messages v1/message v1/message/body v1/find create_topic \
     pause_topic unpause_topic empty_topic delete_topic configure_topic release_key /topic/release_key /topic/keys \
     /topic/publish";
 const OF_CHANNEL: &str = "/channel/create /channel/delete /channel/empty /channel/pause /channel/unpause \
-    /channel/configure /channel/redrive /channel/discard /channel/seek /channel/finish /messages v1/messages \
+    /channel/configure /channel/redrive /channel/discard /channel/seek /channel/finish /messages v1/messages v1/groups \
     create_channel pause_channel unpause_channel empty_channel delete_channel configure_channel seek finish redrive \
     discard retry /channel/retry /receive /settle /failure";
 const OF_READER: &str = "/messages /messages/export v1/messages v1/groups v1/message v1/message/body v1/find v1/audit";

@@ -44,16 +44,22 @@ pub(crate) struct Arguments {
     /// A round trip between nodes takes 10 ms.
     #[arg(long)]
     distant: bool,
-    /// Each node syncs only every so many milliseconds, so commits are as slow as on an overloaded node.
+    /// Each node syncs only every so many milliseconds, as a slow disk does.
     #[arg(long, value_name = "MS", default_value_t = 0)]
     sync_every: u64,
+    /// The nodes' processors have no room.
+    #[arg(long)]
+    overworked: bool,
     /// Chooses the times and topics of the messages, and the nodes of the clients.
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,
 }
 
 pub(crate) fn count(arguments: &Arguments) -> Result<()> {
-    let tuning = Tuning::for_costs(arguments.busy_from_topics);
+    let tuning = Tuning {
+        is_overworked: arguments.overworked,
+        ..Tuning::for_costs(arguments.busy_from_topics)
+    };
     let order = if arguments.distant {
         MeshOrder::Steady(Duration::from_millis(5))
     } else {

@@ -56,8 +56,8 @@ fn a_light_billing_load_takes_about_one_compressed_entry_a_message() {
 }
 
 #[test]
-fn messages_share_entries_when_commits_are_slow() {
-    let printed = costs(&["--topics=30", "--sync-every=50"]);
+fn messages_share_entries_when_processor_time_is_short() {
+    let printed = costs(&["--topics=30", "--overworked"]);
     assert!(count(&printed, "per 1000 messages: entries") <= 650.0, "{printed}");
 }
 
