@@ -7,7 +7,9 @@ use nsquorum_api::{
 };
 use nsquorum_environment::Monotonic;
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, Seq, SeqSet, TopicState};
+use nsquorum_topic::{
+    Channel, ChannelIncarnation, GivenUpMessage, LogTime, MessageIds, MessageView, Refusal, Seq, SeqSet, TopicState,
+};
 
 use super::step::Next;
 use crate::administration::message_history::{outcome_of, requeue_word};
@@ -465,19 +467,20 @@ fn shown(
                     .filter(|count| *count > 0 || !queue.has_unread_keys(channel, &topic.state))
             }),
         due: due.map(|due| Timestamp(due.get())),
-        failure: channel
-            .and_then(|channel| channel.failure(seq))
-            .or(given_up.and_then(|given_up| given_up.failure.as_ref()))
-            .map(|failure| FailureReason {
-                reason: failure.reason.to_string(),
-                time: Timestamp(failure.at.get()),
-                earlier: channel.is_some_and(|channel| channel.is_reason_earlier(seq))
-                    || given_up.is_some_and(|given_up| given_up.is_reason_earlier),
-            }),
+        failure: channel.and_then(|channel| newest_reason(seq, channel, given_up)),
         withdrawn: channel.is_some_and(|channel| channel.withdrawn().contains(seq)),
         given_up: given_up.map(|given_up| Timestamp(given_up.at.get())),
         key_released: topic.state.queue.released().contains(seq),
         size: message.body.len() as u64,
         body: message.body[..message.body.len().min(BODY_BYTES_MAX)].to_vec(),
     }
+}
+
+fn newest_reason(seq: Seq, channel: &Channel, given_up: Option<&GivenUpMessage>) -> Option<FailureReason> {
+    let failure = channel.failure(seq).or_else(|| given_up?.failure.as_ref())?;
+    Some(FailureReason {
+        reason: failure.reason.to_string(),
+        time: Timestamp(failure.at.get()),
+        earlier: channel.is_reason_earlier(seq) || given_up.is_some_and(|given_up| given_up.is_reason_earlier),
+    })
 }
