@@ -91,12 +91,11 @@ impl Context<'_> {
             return Some(format!("Not allowed: {refusal}."));
         }
         // An account's own refusal names the next role, which may not be enough.
-        let why = self
-            .me
-            .why
-            .as_deref()
-            .filter(|_| self.me.name.is_none())
-            .unwrap_or_default();
+        let why = if self.me.name.is_none() {
+            self.me.why.as_deref().unwrap_or_default()
+        } else {
+            ""
+        };
         Some(format!(
             "This needs the role operator, and you are a {}. {why}",
             self.me.role

@@ -83,7 +83,8 @@ mod tests {
                 self.now = self.now + STEP;
                 self.used += STEP.mul_f64(used);
                 self.idle += STEP.mul_f64((2.0 - cores_of_others - 3.0 * used).max(0.0));
-                let (used, idle) = (self.used, self.idle);
+                let used = self.used;
+                let idle = self.idle;
                 self.beat.adapt(self.now, ProcessorTimes { used, idle, cores: 2 });
                 self.beat.period
             };
@@ -115,7 +116,8 @@ mod tests {
     fn a_node_at_its_quota_is_short_of_time_on_an_idle_machine() {
         let mut beat = Beat::default();
         for step in 0..2 {
-            let (used, idle) = (STEP * 2 * step, STEP * 60 * step);
+            let used = STEP * 2 * step;
+            let idle = STEP * 60 * step;
             beat.adapt(Monotonic::START + STEP * step, ProcessorTimes { used, idle, cores: 2 });
         }
         assert_eq!(beat.period(), Some(PERIOD_MIN));

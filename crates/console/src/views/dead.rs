@@ -84,8 +84,10 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         groups => groups,
     };
     let channel = detail?.channel;
-    let chosen = groups.as_ref().ok().and_then(|all| letters::chosen(query, &all.groups));
-    let chosen = chosen.filter(|_| query.trimmed("match").is_none());
+    let chosen = match &groups {
+        Ok(all) if query.trimmed("match").is_none() => letters::chosen(query, &all.groups),
+        _ => None,
+    };
     let matching = letters::matching(query, chosen);
 
     let mut list = vec![Block::Filter(vec![

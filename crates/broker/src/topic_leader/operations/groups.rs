@@ -109,7 +109,8 @@ fn has_text(reason: &str, text: &str) -> bool {
     }
     let is_in = |reason: &str| {
         reason.match_indices(text).any(|(start, _)| {
-            let (before, behind) = (&reason[..start], &reason[start + text.len()..]);
+            let before = &reason[..start];
+            let behind = &reason[start + text.len()..];
             let cuts_first_number = before.ends_with(is_digit) && text.starts_with(is_digit);
             let cuts_last_number = behind.starts_with(is_digit) && text.ends_with(is_digit);
             !cuts_first_number && !cuts_last_number

@@ -38,9 +38,10 @@ impl FetchRoom {
     /// what the others leave free.
     pub(super) fn of(channel: &Channel, cache: &ReadCache) -> Self {
         let assured = (cache.bytes_max() / 4).min(ASSURED_BYTES);
-        match channel.rules().takes_turns() {
-            true => Self(assured.max(cache.free_bytes() / 2)),
-            false => Self(assured),
+        if channel.rules().takes_turns() {
+            Self(assured.max(cache.free_bytes() / 2))
+        } else {
+            Self(assured)
         }
     }
 
