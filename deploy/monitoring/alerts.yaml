@@ -17,7 +17,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "Topics of {{ $labels.job }} have no leader, or no node is scraped"
+          summary: "Topics of {{ $labels.job }} are unavailable, or no node is scraped"
           manual: docs/operating/monitoring.md#nsquorumunavailable
 
       - alert: NsquorumPublishesFail

@@ -256,3 +256,33 @@ class Cluster(VaultTest):
         self.assertIn("Last restore point", self.ask("status").stdout)
         for node in NODES:
             self.assertAlmostEqual(float(*metric(node)), time_of(last).timestamp(), delta=1)
+
+    def test_a_restored_seed_takes_no_publish_while_it_has_the_only_disk(self):
+        self.start_cluster("")
+        self.publish()
+        self.ask("backup --to backups")
+        self.kill(*NODES)
+        for node in NODES:
+            shutil.rmtree(self.folder / f"node{node}")
+        self.nsquorum(f"restore --from backups --data-path node0 --peer-broadcast-address {self.nodes[0].peer}")
+
+        def answer(topic):
+            status, body = call(self.address(0), "POST", f"/pub?topic={topic}", "early")
+            return status, b"RESTORING" in body
+
+        self.start_member(0, "--audit-topic audit")
+        until(lambda: not self.nsquorum(f"ready --http-address {self.address(0)}", code=None).returncode, "ready")
+        self.assertEqual([answer("orders"), answer("new")], [(503, True)] * 2)
+        self.assertIn("restoring", [problem["code"] for problem in self.status()["problems"]])
+        self.assertEqual(call(self.address(0), "GET", "/ping")[0], 500)
+        self.ask("backup --to again")
+
+        self.stop(0)
+        self.start_member(0, "--audit-topic audit --replication-factor 1")
+        self.until_healthy()
+        self.publish()
+
+        self.stop(0)
+        self.start_cluster("--audit-topic audit")
+        self.publish()
+        self.assertEqual(self.bodies(), self.published)

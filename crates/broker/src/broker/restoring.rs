@@ -67,7 +67,7 @@ impl Broker {
         let finished = tokio::time::timeout(ADMIN_TIMEOUT, cluster.uploads().finish(topic, group)).await;
         let finished = finished.map_err(|_| unavailable("timed out; the topic may still be added"))?;
         finished.map_err(refusal)?;
-        if cluster.metadata().borrow().is_restoring(group) {
+        if cluster.is_restoring(group) {
             return Ok(false);
         }
         let has_leader = self.leaders().settings(topic).await.is_ok();

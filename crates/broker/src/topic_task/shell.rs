@@ -277,10 +277,10 @@ impl TopicTask {
         {
             let metadata = metadata.borrow();
             roles.set_feature_level(metadata.feature_level());
-            roles.set_restoring(metadata.is_restoring(self.group));
             roles.set_stopped(metadata.nodes.is_stopped(self.group));
             roles.set_replicas(self.replicas(metadata.nodes.is_alone(self.cluster.identity().node)));
         }
+        roles.set_restoring(self.cluster.is_restoring(self.group));
         roles.set_node_channels(channels.count());
         roles.set_node_set_aside(channels.set_aside());
         if roles.compares_clocks_at().is_some_and(|at| at <= now) {

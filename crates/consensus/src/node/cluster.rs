@@ -154,6 +154,12 @@ pub trait Cluster: Send + Sync {
     /// replicas answer for a quorum, that is taken for enough, because they may come back. Cheap to call.
     fn space(&self, group: GroupId) -> SpaceState;
 
+    /// Whether a restored topic takes no publish yet, because `OK` would mean fewer disks than it should. That holds
+    /// for a topic that was added to this cluster until it has its replicas. In a cluster that was restored or
+    /// recovered from several nodes, it holds while this node has the topic's only replica and expects other nodes. Do
+    /// not ask while the metadata is borrowed.
+    fn is_restoring(&self, group: GroupId) -> bool;
+
     /// The median of the nodes' wall clocks, for times that nodes tell each other.
     fn wall_time(&self) -> WallTime;
 

@@ -85,6 +85,8 @@ pub struct ClusterPeers {
     /// The storage nodes with which the cluster begins, this one included; the same on every node. Which replicas a
     /// group has later is in its own log. None for a node that has joined: it copies that log.
     pub members: BTreeSet<NodeId>,
+    /// Whether its settings name other nodes, so that it is not meant to stay alone.
+    pub names_others: bool,
     /// How fast this node sends its topics to learners.
     pub copy_rate: CopyRate,
     /// For how long this node keeps its consumers while it is cut off from the majority. Zero: for ever.
@@ -210,10 +212,7 @@ impl ClusterNode {
         let proposals = propose_commands(Arc::clone(&group), options.identity.incarnation, asked);
         environment.spawn.spawn(Box::pin(proposals));
         let (elections_stop, cuts) = (watch::channel(false), Cuts::new(context.clone()));
-        let reporters = peers
-            .as_ref()
-            .map(|peers| Reporters::new(&peers.links, Arc::clone(&report_calls)));
-        let status = status_sources(&context, group.handle(), reporters);
+        let status = status_sources(&context, group.handle(), peers.as_ref(), &report_calls);
         let stops = Stops::new(status.clone());
         let sampler = sampler(&context, &group.handle());
         if let (Some(peers), Some(calls)) = (&peers, &calls) {
@@ -750,6 +749,11 @@ impl Cluster for ClusterNode {
         self.status.space(group)
     }
 
+    fn is_restoring(&self, group: GroupId) -> bool {
+        let metadata = Arc::clone(&self.metadata.borrow());
+        self.status.is_restoring(group, &metadata)
+    }
+
     fn wall_time(&self) -> WallTime {
         self.status.clocks.now(&self.metadata.borrow().nodes.voters())
     }
@@ -862,7 +866,8 @@ fn echoes(context: &GroupContext, links: &Arc<dyn Links>) -> Arc<Echoes> {
 fn status_sources(
     context: &GroupContext,
     metadata_group: Arc<GroupHandle>,
-    reporters: Option<Reporters>,
+    peers: Option<&ClusterPeers>,
+    report_calls: &Arc<NodeCalls<NodeReport>>,
 ) -> StatusSources {
     StatusSources {
         identity: context.identity,
@@ -874,7 +879,8 @@ fn status_sources(
         clocks: Arc::clone(&context.clocks),
         spaces: Arc::clone(&context.spaces),
         health: Arc::clone(&context.health),
-        reporters,
+        reporters: peers.map(|peers| Reporters::new(&peers.links, Arc::clone(report_calls))),
+        names_others: peers.is_some_and(|peers| peers.names_others),
     }
 }
 

@@ -302,6 +302,8 @@ pub(crate) struct StatusSources {
     pub(crate) health: Arc<HealthBoard>,
     /// `None` in a cluster of one.
     pub(crate) reporters: Option<Reporters>,
+    /// See [`ClusterPeers::names_others`](crate::ClusterPeers::names_others).
+    pub(crate) names_others: bool,
 }
 
 impl StatusSources {
@@ -382,6 +384,17 @@ impl StatusSources {
             .into_iter()
             .find(|space| handle.is_quorum(&|node| answers(node) && self.spaces.of(node) <= *space));
         of_quorum.unwrap_or(SpaceState::RefuseAll)
+    }
+
+    /// See [`Cluster::is_restoring`](crate::Cluster::is_restoring).
+    pub(crate) fn is_restoring(&self, group: GroupId, state: &MetadataState) -> bool {
+        if state.is_restoring(group) {
+            return true;
+        }
+        self.names_others
+            && state.had_peers()
+            && self.registry.get(group).is_some_and(|handle| handle.decides_alone())
+            && state.wants_copies(group)
     }
 
     /// This node knows its own findings best: the metadata may lack them, or be the very group that it refuses.
@@ -489,7 +502,9 @@ impl StatusSources {
             Some(name) => Vec::from_iter(state.topic(name).map(|record| (name.clone(), record))),
             None => state.topics().collect(),
         };
-        let restoring = topics.iter().filter(|(_, record)| state.is_restoring(record.group));
+        let restoring = topics
+            .iter()
+            .filter(|(_, record)| self.is_restoring(record.group, &state));
         let restoring = restoring.map(|(name, _)| name.clone()).collect();
         ClusterStatus {
             asked: self.identity,

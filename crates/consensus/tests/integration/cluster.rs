@@ -255,6 +255,7 @@ impl<D: Disk> TestCluster<D> {
         let told_of_loss = self.told_of_loss.clone();
         let peers = ClusterPeers {
             close_consumers_after: Duration::from_secs(1),
+            names_others: true,
             links: Arc::clone(&links) as Arc<dyn nsquorum_links::Links>,
             members,
             copy_rate: CopyRate::UNLIMITED,

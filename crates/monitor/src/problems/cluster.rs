@@ -168,8 +168,9 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
         topics(&names),
         listed(&names)
     );
-    let advice = "`nsquorum jobs` shows the copies. If they wait for a node, start or drain it. If the only copy \
-                  is lost, POST /topic/delete?topic=NAME&force=true, and restore again.";
+    let advice = "Start the other nodes, or drain those that stay away; `nsquorum jobs` shows the copies. To run one \
+                  node alone, give it --replication-factor 1. If the only copy is lost, \
+                  POST /topic/delete?topic=NAME&force=true, and restore again.";
     Some(problem(Code::Restoring, Unavailable, text, advice))
 }
 

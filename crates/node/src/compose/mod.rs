@@ -152,11 +152,12 @@ impl NodeSettings {
         options
     }
 
-    fn cluster_peers(&self, peering: &Peering, store: &RocksStore) -> ClusterPeers {
+    fn cluster_peers(&self, setup: &PeerSetup, peering: &Peering, store: &RocksStore) -> ClusterPeers {
         let directory = store.path().to_owned();
         ClusterPeers {
             links: peering.links(),
             members: peering.founders(),
+            names_others: setup.names_others(),
             copy_rate: self.copy_rate,
             close_consumers_after: self.close_consumers_after,
             data_lost: Arc::new(move |by, group| {
@@ -279,7 +280,7 @@ impl Node {
                 let peering = setup.peering(store.path(), store.identity())?;
                 broker.link(peering.links(), settings.publish_timeout);
                 monitor.link(peering.links());
-                let peers = settings.cluster_peers(&peering, &store);
+                let peers = settings.cluster_peers(setup, &peering, &store);
                 let cluster = ClusterNode::join(consensus, peers, host).await?;
                 setup.retire_if_copy(&peering, &cluster).await;
                 cluster.meet_peers(peering.place());

@@ -197,7 +197,7 @@ fn next_steps(new: &NewCluster) -> String {
     format!(
         "Done: {} is the only node of the new cluster {}.\n\
          1. Keep the old nodes from starting with their old data: clients would find two clusters.\n\
-         2. Start the node with the flags that it always had, and see that clients reach it: nsquorum status\n\
+         2. Start the node with the flags that it always had. Publishes wait for step 3, if those name other nodes.\n\
          3. Give the other nodes empty directories and start them with --join {address}, also the one that was the \
          first.\n   With --cluster-seeds they find it by the flags that they had.",
         new.directory.display(),

@@ -244,6 +244,7 @@ impl RunningNode {
             broker.link(Arc::clone(&shared), PUBLISH_TIMEOUT);
             let peers = ClusterPeers {
                 close_consumers_after: Duration::ZERO,
+                names_others: true,
                 links: shared,
                 members: members.unwrap_or_default(),
                 copy_rate: CopyRate::UNLIMITED,

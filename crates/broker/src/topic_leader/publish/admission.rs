@@ -150,7 +150,8 @@ fn publish_refusal(publish: &Publish, shared: &Shared<'_>) -> Option<PublishErro
     if shared.context.is_stopped {
         return Some(PublishError::Stopped);
     }
-    if shared.context.is_restoring {
+    // Without an audit record, nobody could back up or repair a restored node.
+    if shared.context.is_restoring && !shared.context.is_audit {
         return Some(PublishError::Restoring);
     }
     // The audit trail may use the reserve between the watermarks: without a record, nobody could free space.

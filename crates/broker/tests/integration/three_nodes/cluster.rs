@@ -107,6 +107,7 @@ impl TestCluster {
             };
             let peers = ClusterPeers {
                 close_consumers_after: Duration::ZERO,
+                names_others: true,
                 links: shared,
                 members: NODES.into_iter().collect(),
                 copy_rate: CopyRate::UNLIMITED,

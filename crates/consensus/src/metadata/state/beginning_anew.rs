@@ -176,6 +176,23 @@ mod tests {
     }
 
     #[test]
+    fn topics_want_copies_until_somebody_chooses_one_replica() {
+        let (mut state, group) = after_a_loss_at(17);
+        let orders = GroupId::new(group);
+        apply(&mut state, MetadataCommand::admit(2, "node2:4170".to_owned(), 17));
+        assert!(state.had_peers() && state.wants_copies(orders));
+
+        let mut single = state.clone();
+        single.set_replicas("orders", group, 1);
+        assert!(!single.wants_copies(orders));
+
+        apply(&mut state, MetadataCommand::admit(4, "node4:4170".to_owned(), 17));
+        assert!(state.wants_copies(orders));
+        apply(&mut state, MetadataCommand::DrainNode { node: 4, drains: true });
+        assert!(!state.wants_copies(orders));
+    }
+
+    #[test]
     fn everything_belongs_to_the_node_that_is_left() {
         let (mut state, _) = after_a_loss();
         let alone = [NodeId::new(2)];

@@ -1,4 +1,4 @@
-//! What the metadata know of topics that are restored from a backup into the running cluster.
+//! What the metadata know of restored topics: one that is added to the running cluster, or all of a new cluster.
 
 use nsquorum_ids::GroupId;
 
@@ -8,8 +8,19 @@ use crate::metadata::topic_record::StoredTopic;
 
 impl MetadataState {
     /// Whether the group's topic was restored, and has not had all its replicas yet. It takes no publish until then.
-    pub fn is_restoring(&self, group: GroupId) -> bool {
+    pub(crate) fn is_restoring(&self, group: GroupId) -> bool {
         self.restoring.contains_key(&group.get())
+    }
+
+    /// Whether nobody has chosen one replica for the topic, by its number of replicas or by taking nodes away.
+    pub(crate) fn wants_copies(&self, group: GroupId) -> bool {
+        let has_grown = self.nodes.nodes_peak() > 1;
+        let nodes = if has_grown {
+            self.nodes.nodes_for_replicas()
+        } else {
+            usize::MAX
+        };
+        self.replicas_wanted(group.get(), nodes) > 1
     }
 
     pub(super) fn add_uploaded_topic(&mut self, uploaded: &UploadedTopic) {

@@ -157,7 +157,8 @@ fn restored_from(
     args.output.say(&format!(
         "Done: {count} in the new cluster {}. Start its node, {start}:\n  \
          nsquorum serve --data-path {path} [its other flags]{owner}\n\
-         Do not restore on other nodes: each would be a cluster of its own. They join with empty directories.",
+         Do not restore on other nodes: each would be a cluster of its own. They join with empty directories.\n\
+         If the backup is of several nodes and the flags name other nodes, publishes wait until one has joined.",
         new.cluster
     ));
     let fields = serde_json::json!({
