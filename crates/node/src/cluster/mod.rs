@@ -107,7 +107,7 @@ impl PeerSetup {
 
     /// Whether its flags name other nodes.
     pub(crate) fn names_others(&self) -> bool {
-        self.beginning.seeds.len() > 1 || !self.beginning.join.is_empty()
+        self.named_addresses().iter().any(|other| *other != self.address)
     }
 
     fn links(&self, identity: PeerIdentity, incarnations: KnownIncarnations) -> Arc<GrpcLinks> {
@@ -175,15 +175,19 @@ impl PeerSetup {
     /// Returns when the directory has a cluster, or will have one of its own when it is opened with these options.
     pub(crate) async fn find_cluster(&self, options: &mut StoreOptions) -> Result<(), Stopped> {
         let mut addresses = self.named_addresses();
-        if addresses.is_empty() {
-            let Some(member) = self.listen_for_members(&options.directory).await? else {
-                return Ok(());
-            };
+        let mut is_expected = false;
+        if !self.names_others()
+            && let Some(member) = self.listen_for_members(&options.directory).await?
+        {
             tracing::warn!(
                 member,
                 "this node has no data, and a cluster expects a member here: asking to join it"
             );
             addresses.insert(member);
+            is_expected = true;
+        }
+        if addresses.is_empty() {
+            return Ok(());
         }
         options.founding = Founding::Together;
         let options = options.clone();
@@ -205,7 +209,7 @@ impl PeerSetup {
             (self.explain)(&status);
             systemd::started(&status);
         }
-        let is_founder = self.is_founder(&identity).await?;
+        let is_founder = !is_expected && self.is_founder(&identity).await?;
         let links = self.links_to(&identity, &addresses);
         let (cluster, members) = self.ask_for_cluster(&links, is_founder).await?;
         tracing::info!(%cluster, node = identity.node.get(), "this node has its cluster");

@@ -263,11 +263,21 @@ async fn a_first_node_is_told_to_add_join_and_ends_with_an_empty_disk_whenever_i
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_node_with_an_empty_disk_joins_the_members_that_expect_it() {
+    joins_with_an_empty_disk(|_| {}).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sole_seed_with_an_empty_disk_joins_the_members_that_expect_it() {
+    joins_with_an_empty_disk(Replica::seed_alone).await;
+}
+
+async fn joins_with_an_empty_disk(change_flags: impl FnOnce(&mut Replica)) {
     let mut fleet = grown(1, |_| {}).await;
     let cluster = fleet.nodes[1].status().await.unwrap()["lineage"].clone();
     assert!(cluster.is_string());
     fleet.nodes[0].kill().unwrap();
     fleet.nodes[0].replace_disk().unwrap();
+    change_flags(&mut fleet.nodes[0]);
     fleet.nodes[0].start().unwrap();
     fleet.nodes[0].until_serving().await.unwrap();
     assert_eq!(fleet.nodes[0].status().await.unwrap()["lineage"], cluster);
