@@ -17,7 +17,7 @@ pub(crate) struct ClientCommands {
 
 #[derive(Debug, Subcommand)]
 enum ClientCommand {
-    /// List the TCP connections of all nodes.
+    /// List the TCP connections and HTTP workers of all nodes.
     #[command(visible_alias = "ls")]
     List {
         /// Only consumers of this topic.
