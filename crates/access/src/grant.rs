@@ -42,7 +42,8 @@ pub(crate) fn shown_name(name: &str) -> String {
 }
 
 /// The grants that an account lacks, and that together would be enough.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, derive_more::Display)]
+#[display("the account lacks {}", self.in_words())]
 pub struct MissingRight(Vec<Grant>);
 
 impl MissingRight {
@@ -75,12 +76,6 @@ impl MissingRight {
             0 => format!("the {noun} {}", named.join(" and ")),
             more => format!("the {noun} {} and {more} more", named.join(" and ")),
         }
-    }
-}
-
-impl fmt::Display for MissingRight {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the account lacks {}", self.in_words())
     }
 }
 

@@ -1,13 +1,13 @@
 //! Networks that an operator names.
 
-use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use ipnet::IpNet;
 
 /// From where somebody may administer, or be a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Network {
     /// This machine: `local`.
     Local,
@@ -20,6 +20,7 @@ pub enum Network {
     /// Everywhere: `all`.
     All,
     /// These addresses. Who asks from there needs no further proof.
+    #[display("{}", _0.trunc())]
     Addresses(IpNet),
 }
 
@@ -47,19 +48,6 @@ impl Network {
         match self {
             Self::Addresses(addresses) if addresses.prefix_len() < addresses.max_prefix_len() => Some(*addresses),
             _ => None,
-        }
-    }
-}
-
-impl fmt::Display for Network {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Local => f.write_str("local"),
-            Self::Localhost => f.write_str("localhost"),
-            Self::Cluster => f.write_str("cluster"),
-            Self::None => f.write_str("none"),
-            Self::All => f.write_str("all"),
-            Self::Addresses(addresses) => addresses.trunc().fmt(f),
         }
     }
 }
@@ -106,7 +94,8 @@ impl Trust {
 }
 
 /// The addresses of proxies at which people sign on: one address, or a network such as `10.0.0.0/24`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{}", _0.trunc())]
 pub struct ProxyAddresses(IpNet);
 
 impl ProxyAddresses {
@@ -133,12 +122,6 @@ impl ProxyAddresses {
             }
         }
         samples
-    }
-}
-
-impl fmt::Display for ProxyAddresses {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.trunc().fmt(f)
     }
 }
 

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
 
 use ring::digest;
 
 use crate::Account;
 
 /// The SHA-256 of a token or a certificate, in lower-case hex.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub struct CredentialHash(String);
 
 impl CredentialHash {
@@ -29,12 +29,6 @@ impl CredentialHash {
         let digits = text.replace(':', "").to_ascii_lowercase();
         let is_hash = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
         is_hash.then_some(Self(digits))
-    }
-}
-
-impl fmt::Display for CredentialHash {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

@@ -103,8 +103,8 @@ fn node(node: &NodeStatus, leads: usize, snapshot: &Snapshot) -> Node {
         encryption_key: snapshot
             .vitals(node.node)
             .and_then(|vitals| vitals.encryption_key.clone()),
-        unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
-        health: node.health.verdict.name().to_owned(),
+        unfit_to_lead: node.unfit.map(|why| why.to_string()),
+        health: node.health.verdict.to_string(),
     }
 }
 

@@ -188,7 +188,7 @@ pub struct FailureReason {
 }
 
 /// One line of the answer to `/messages`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, Default)]
 pub struct Message {
     /// Its id.
     pub id: Id,

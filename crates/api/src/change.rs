@@ -178,7 +178,8 @@ pub struct ChangeOptions {
 }
 
 /// Keeps a change to what its dry run has shown.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, derive_more::Display)]
+#[display("{group}.{channel}.{end}.{deaths}.{spared}")]
 pub struct Bound {
     /// The topic's Raft group; 0 if there was no such topic.
     pub group: u64,
@@ -481,16 +482,6 @@ impl Bound {
             true => Ok(()),
             false => Err(ErrorCode::Changed.because("it was made anew since the preview")),
         }
-    }
-}
-
-impl fmt::Display for Bound {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}.{}.{}.{}.{}",
-            self.group, self.channel, self.end, self.deaths, self.spared
-        )
     }
 }
 

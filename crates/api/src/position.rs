@@ -35,19 +35,23 @@ pub enum InvalidPosition {
 }
 
 /// The id of a message, as consumers see it. All 16 digits are needed: a shorter number could be meant as decimal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema, derive_more::Display,
+)]
 #[serde(into = "String", try_from = "String")]
 #[schema(value_type = String)]
+#[display("{_0:016x}")]
 pub struct Id(pub u64);
 
 /// Nanoseconds since 1970, written as in RFC 3339.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema, Default)]
 #[serde(into = "String", try_from = "String")]
 #[schema(value_type = String)]
 pub struct Timestamp(pub u64);
 
 /// A place among the messages of a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Position {
     /// The oldest message.
     Begin,
@@ -219,27 +223,10 @@ impl FromStr for Position {
     }
 }
 
-impl fmt::Display for Id {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
-
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = DateTime::from_timestamp_nanos(i64::try_from(self.0).unwrap_or(i64::MAX));
         f.write_str(&time.to_rfc3339_opts(SecondsFormat::Nanos, true))
-    }
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Begin => f.write_str("begin"),
-            Self::End => f.write_str("end"),
-            Self::Id(id) => id.fmt(f),
-            Self::Time(time) => time.fmt(f),
-        }
     }
 }
 

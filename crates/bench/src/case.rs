@@ -11,8 +11,9 @@ use super::publish::{self, PublishLoad};
 use super::target::Target;
 use super::window::{Measured, Window};
 
-/// One kind of load.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+/// One kind of load. It has the same name on the command line, in topics and in reports.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum, derive_more::Display)]
+#[display(rename_all = "kebab-case")]
 pub(crate) enum Case {
     /// One synchronous publisher.
     OneSync,
@@ -44,29 +45,6 @@ pub(super) struct Settings {
 }
 
 impl Case {
-    pub(super) const ALL: [Self; 7] = [
-        Self::OneSync,
-        Self::ManySync,
-        Self::InFlight,
-        Self::Mpub,
-        Self::MpubConsumed,
-        Self::EndToEnd,
-        Self::Drain,
-    ];
-
-    /// The name on the command line, in topics and in reports.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::OneSync => "one-sync",
-            Self::ManySync => "many-sync",
-            Self::InFlight => "in-flight",
-            Self::Mpub => "mpub",
-            Self::MpubConsumed => "mpub-consumed",
-            Self::EndToEnd => "end-to-end",
-            Self::Drain => "drain",
-        }
-    }
-
     /// What its latencies are.
     pub(super) fn latency_of(self) -> &'static str {
         match self {
@@ -132,19 +110,5 @@ impl Case {
                 publish::run(target, topic, load, window).await
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_names_are_those_of_the_command_line() {
-        for case in Case::ALL {
-            let value = case.to_possible_value().unwrap();
-            assert_eq!(value.get_name(), case.name());
-        }
-        assert_eq!(Case::value_variants(), Case::ALL);
     }
 }

@@ -31,7 +31,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use clap::Args;
+use clap::{Args, ValueEnum as _};
 use nsquorum_protocol::TopicName;
 
 use self::case::{Case, Settings};
@@ -122,7 +122,7 @@ fn measure(args: &BenchArgs, target: Target) -> anyhow::Result<Report> {
     let nodes = target.nodes;
     let server_version = runtime.block_on(target.connect())?.settings().version.clone();
     let cases = if args.cases.is_empty() {
-        Case::ALL.to_vec()
+        Case::value_variants().to_vec()
     } else {
         args.cases.clone()
     };
@@ -134,14 +134,10 @@ fn measure(args: &BenchArgs, target: Target) -> anyhow::Result<Report> {
     for run in 1..=args.runs {
         for (case, figures) in cases.iter().zip(&mut figures) {
             let one = measure_case(args, &runtime, &target, *case, &settings, run)
-                .with_context(|| format!("case {}, run {run}", case.name()))?;
+                .with_context(|| format!("case {case}, run {run}"))?;
             progress(&format!(
                 "run {run}/{} {}: {:.0} msg/s, p50 {:.0} us, {:.2} x raw",
-                args.runs,
-                case.name(),
-                one.rate_per_s,
-                one.latency.p50_us,
-                one.rate_over_raw
+                args.runs, case, one.rate_per_s, one.latency.p50_us, one.rate_over_raw
             ));
             figures.push(one);
         }
@@ -165,7 +161,7 @@ fn measure(args: &BenchArgs, target: Target) -> anyhow::Result<Report> {
         cases: cases
             .iter()
             .zip(figures)
-            .map(|(case, runs)| CaseReport::new(*case, &settings, nodes, runs))
+            .map(|(case, runs)| CaseReport::new(*case, &settings, runs))
             .collect(),
     };
     if let Some(path) = &args.json {
@@ -196,7 +192,7 @@ fn measure_case(
         };
         Ok((raw_loop(message_bytes)?, command))
     };
-    let name = format!("bench-{}-{}-{run}", case.name(), std::process::id());
+    let name = format!("bench-{case}-{}-{run}", std::process::id());
     let topic: TopicName = name.parse().context("the topic name of a case")?;
 
     let (message_before, command_before) = raw_loops()?;
@@ -286,9 +282,9 @@ mod tests {
         let json: serde_json::Value = serde_json::from_slice(&fs::read(&json_path).unwrap()).unwrap();
         assert_eq!(json["server_version"], "memory");
         let cases = json["cases"].as_array().unwrap();
-        assert_eq!(cases.len(), Case::ALL.len());
-        for (case, expected) in cases.iter().zip(Case::ALL) {
-            assert_eq!(case["case"], expected.name());
+        assert_eq!(cases.len(), Case::value_variants().len());
+        for (case, &expected) in cases.iter().zip(Case::value_variants()) {
+            assert_eq!(case["case"], expected.to_string());
             assert_eq!(case["runs"].as_array().unwrap().len(), 2, "{case}");
             for run in case["runs"].as_array().unwrap() {
                 assert!(run["messages"].as_u64().unwrap() > 0, "{case}");
@@ -310,8 +306,8 @@ mod tests {
         assert_eq!(report.cases[5].runs[0].messages, 400);
         assert_eq!(report.cases[6].runs[0].messages, 5001);
         let text = table::render(&report);
-        for case in Case::ALL {
-            assert!(text.contains(case.name()), "{text}");
+        for case in Case::value_variants() {
+            assert!(text.contains(&case.to_string()), "{text}");
         }
     }
 

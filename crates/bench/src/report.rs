@@ -212,84 +212,22 @@ impl Summary {
 /// A case over all runs.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct CaseReport {
-    pub(super) case: &'static str,
+    pub(super) case: String,
     pub(super) latency_of: &'static str,
     pub(super) message_bytes: usize,
     pub(super) summary: Summary,
-    pub(super) targets: Vec<Verdict>,
     pub(super) runs: Vec<RunFigures>,
 }
 
 impl CaseReport {
-    pub(super) fn new(case: Case, settings: &Settings, nodes: usize, runs: Vec<RunFigures>) -> Self {
-        let summary = Summary::of(&runs);
+    pub(super) fn new(case: Case, settings: &Settings, runs: Vec<RunFigures>) -> Self {
         Self {
-            case: case.name(),
+            case: case.to_string(),
             latency_of: case.latency_of(),
             message_bytes: case.message_bytes(settings),
-            targets: Verdict::of(case, nodes, &summary),
-            summary,
+            summary: Summary::of(&runs),
             runs,
         }
-    }
-}
-
-/// What a node of one, or a cluster of three on one machine, is built to reach, next to what it reached (medians over
-/// the runs).
-#[derive(Clone, PartialEq, Debug, Serialize)]
-pub(super) struct Verdict {
-    pub(super) target: &'static str,
-    pub(super) reached: f64,
-    pub(super) limit: f64,
-    pub(super) met: bool,
-}
-
-impl Verdict {
-    fn of(case: Case, nodes: usize, summary: &Summary) -> Vec<Self> {
-        let at_most = |target, reached: Option<Spread>, limit: f64| {
-            let reached = reached?.median;
-            Some(Self {
-                target,
-                reached,
-                limit,
-                met: reached <= limit,
-            })
-        };
-        let at_least = |target, reached: Option<Spread>, limit: f64| {
-            let reached = reached?.median;
-            Some(Self {
-                target,
-                reached,
-                limit,
-                met: reached >= limit,
-            })
-        };
-        let rate = |limit| at_least("msg/s", summary.rate_per_s, limit);
-        // The slower of the two: what can go on for ever.
-        let both = match (summary.rate_per_s, summary.consumed_per_s) {
-            (Some(published), Some(consumed)) if consumed.median < published.median => Some(consumed),
-            (published, _) => published,
-        };
-        let verdicts = match (nodes, case) {
-            (1, Case::OneSync) => [at_most("p50 less raw p50, us", summary.p50_over_raw_us, 100.0), None],
-            (1, Case::ManySync) => [at_least("messages per raw record", summary.rate_over_raw, 1.0), None],
-            (1, Case::Mpub) => [at_least("messages per raw record", summary.rate_over_raw, 8.0), None],
-            (1, Case::EndToEnd) => [at_most("delivery p50, us", summary.p50_us, 1_000.0), None],
-            (3, Case::OneSync) => [rate(4_000.0), at_most("p50, us", summary.p50_us, 300.0)],
-            (3, Case::ManySync) => [rate(45_000.0), None],
-            (3, Case::InFlight) => [rate(130_000.0), None],
-            (3, Case::Mpub) => [rate(250_000.0), None],
-            (3, Case::MpubConsumed) => [
-                at_least("msg/s published and consumed", both, 250_000.0),
-                at_most("slowest publish, us", summary.max_us, 200_000.0),
-            ],
-            (3, Case::EndToEnd) => [
-                at_most("delivery p50, us", summary.p50_us, 1_000.0),
-                at_most("delivery p99, us", summary.p99_us, 8_000.0),
-            ],
-            _ => [None, None],
-        };
-        verdicts.into_iter().flatten().collect()
     }
 }
 
@@ -400,29 +338,5 @@ pub(super) mod tests {
             })
         );
         assert_eq!(Spread::of([]), None);
-    }
-
-    #[test]
-    fn verdicts_compare_medians_in_the_right_direction() {
-        let met = |case, runs: &[RunFigures]| {
-            let verdicts = Verdict::of(case, 1, &Summary::of(runs));
-            verdicts.first().map(|verdict| verdict.met)
-        };
-        // Raw p50 is 150 us, so 250 us is the limit.
-        assert_eq!(met(Case::OneSync, &[run(240), run(240), run(9_999)]), Some(true));
-        assert_eq!(met(Case::OneSync, &[run(260)]), Some(false));
-        assert_eq!(met(Case::ManySync, &[run(1)]), Some(true));
-        assert_eq!(met(Case::Mpub, &[run(1)]), Some(false));
-        assert_eq!(met(Case::EndToEnd, &[run(1_010)]), Some(false));
-        assert_eq!(met(Case::Drain, &[run(1)]), None);
-        let all_met = |case, micros| {
-            let verdicts = Verdict::of(case, 3, &Summary::of(&[run(micros)]));
-            verdicts.iter().map(|verdict| verdict.met).collect::<Vec<_>>()
-        };
-        // 10,000 a second.
-        assert_eq!(all_met(Case::OneSync, 290), [true, true]);
-        assert_eq!(all_met(Case::OneSync, 310), [true, false]);
-        assert_eq!(all_met(Case::ManySync, 290), [false]);
-        assert_eq!(all_met(Case::EndToEnd, 7_000), [false, true]);
     }
 }

@@ -130,11 +130,6 @@ pub(super) fn render(report: &Report) -> String {
         if redeliveries > 0 {
             let _ = writeln!(text, "  {redeliveries} redeliveries.");
         }
-        for verdict in &case.targets {
-            let word = if verdict.met { "met" } else { "MISSED" };
-            let (reached, limit) = (number(verdict.reached), number(verdict.limit));
-            let _ = writeln!(text, "  target {word}: {} is {reached}, limit {limit}.", verdict.target);
-        }
     }
     text.push_str(
         "raw: append + fdatasync of one message's bytes by one thread, in a cluster as many side by side as nodes; mean of before and \
@@ -169,7 +164,7 @@ fn case_rows(case: &CaseReport) -> Vec<Vec<String>> {
             .collect::<Vec<_>>()
     };
     let row = |first: &str, cells: Vec<String>| std::iter::once(first.to_owned()).chain(cells).collect();
-    let mut rows = vec![row(case.case, cells(&|spread| number(spread.median)))];
+    let mut rows = vec![row(&case.case, cells(&|spread| number(spread.median)))];
     if case.runs.len() > 1 {
         let range = |spread: Spread| format!("{}..{}", number(spread.min), number(spread.max));
         rows.push(row("  min..max", cells(&range)));
@@ -240,7 +235,7 @@ mod tests {
                 length: std::time::Duration::ZERO,
                 stall_max: std::time::Duration::ZERO,
             };
-            CaseReport::new(super::super::case::Case::OneSync, &settings, 1, runs)
+            CaseReport::new(super::super::case::Case::OneSync, &settings, runs)
         };
         let mut rows = vec![heading()];
         rows.extend(case_rows(&case(vec![run(300)])));

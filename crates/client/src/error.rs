@@ -1,12 +1,12 @@
 //! What can go wrong on a connection, and what that says about the command that was under way.
 
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// An error frame of the server: its code and its whole text as sent.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, derive_more::Display)]
+#[display("{text}")]
 pub struct ServerError {
     text: Arc<str>,
 }
@@ -34,12 +34,6 @@ impl ServerError {
     #[must_use]
     pub fn keeps_connection(&self) -> bool {
         matches!(self.code(), "E_FIN_FAILED" | "E_REQ_FAILED" | "E_TOUCH_FAILED")
-    }
-}
-
-impl fmt::Display for ServerError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 

@@ -1,18 +1,19 @@
 //! Damage in a queue.
 
-use std::fmt;
-
 use crate::Position;
 
 /// Something in a queue that nsqd's clean exit does not leave behind.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Finding {
     /// There are files and no metadata: nsqd crashed before it wrote any. All files are read, so what was consumed
     /// before may come again.
+    #[display("no metadata: everything in its files is taken")]
     NoMetadata,
     /// The metadata cannot be understood. All files are read.
+    #[display("metadata {_0:?} make no sense: everything in its files is taken")]
     BadMetadata(String),
     /// Files lie behind the place where metadata say that nsqd wrote: it crashed. They are read, as nsqd would.
+    #[display("nsqd did not stop cleanly: metadata end at {said}, the files at {found}")]
     BehindMetadata {
         /// Where writing was said to be.
         said: Position,
@@ -21,6 +22,7 @@ pub enum Finding {
     },
     /// Metadata say another number of messages than there are. More are usual after a crash; fewer are not, for what
     /// metadata say was synced before them.
+    #[display("{found} messages, and metadata say {said}")]
     Depth {
         /// In the metadata.
         said: u64,
@@ -28,11 +30,13 @@ pub enum Finding {
         found: u64,
     },
     /// A file before the one that is read first: its messages were consumed, only its removal failed. Not read.
+    #[display("file {file:06} was consumed; it is left out")]
     Consumed {
         /// Its number.
         file: u64,
     },
     /// The last record of the last file is incomplete: a write that a crash interrupted.
+    #[display("torn tail: an incomplete record of {bytes} bytes at {at}")]
     TornTail {
         /// Where it begins.
         at: Position,
@@ -40,6 +44,7 @@ pub enum Finding {
         bytes: u64,
     },
     /// What follows in a file is no record; the rest of the file is not read.
+    #[display("damaged at {at} ({what}): {bytes} bytes are not read")]
     Damaged {
         /// Where it begins.
         at: Position,
@@ -49,16 +54,19 @@ pub enum Finding {
         what: &'static str,
     },
     /// A record without a body, which nsqd accepts from nobody. It is left out.
+    #[display("a record without a body at {at} is left out")]
     EmptyBody {
         /// Where it begins.
         at: Position,
     },
     /// A file that should be there is not.
+    #[display("file {file:06} is missing")]
     MissingFile {
         /// Its number.
         file: u64,
     },
     /// A file that nsqd has set aside because it could not read it. Not read.
+    #[display("nsqd had set {name} aside ({bytes} bytes); it is not read")]
     SetAside {
         /// Its name.
         name: String,
@@ -79,28 +87,6 @@ impl Finding {
             | Self::Consumed { .. }
             | Self::TornTail { .. }
             | Self::EmptyBody { .. } => false,
-        }
-    }
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoMetadata => write!(f, "no metadata: everything in its files is taken"),
-            Self::BadMetadata(text) => write!(f, "metadata {text:?} make no sense: everything in its files is taken"),
-            Self::BehindMetadata { said, found } => {
-                write!(
-                    f,
-                    "nsqd did not stop cleanly: metadata end at {said}, the files at {found}"
-                )
-            }
-            Self::Depth { said, found } => write!(f, "{found} messages, and metadata say {said}"),
-            Self::Consumed { file } => write!(f, "file {file:06} was consumed; it is left out"),
-            Self::TornTail { at, bytes } => write!(f, "torn tail: an incomplete record of {bytes} bytes at {at}"),
-            Self::Damaged { at, bytes, what } => write!(f, "damaged at {at} ({what}): {bytes} bytes are not read"),
-            Self::EmptyBody { at } => write!(f, "a record without a body at {at} is left out"),
-            Self::MissingFile { file } => write!(f, "file {file:06} is missing"),
-            Self::SetAside { name, bytes } => write!(f, "nsqd had set {name} aside ({bytes} bytes); it is not read"),
         }
     }
 }

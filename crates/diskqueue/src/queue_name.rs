@@ -1,23 +1,13 @@
 //! The name of a queue: of a topic, or of a channel.
 
-use std::fmt;
-
 use nsquorum_protocol::{ChannelName, TopicName};
 
 /// What a queue belongs to.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum QueueName {
     /// Messages that have not left the topic.
     Topic(TopicName),
     /// Messages of a channel.
+    #[display("{_0}:{_1}")]
     Channel(TopicName, ChannelName),
-}
-
-impl fmt::Display for QueueName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Topic(topic) => write!(f, "{topic}"),
-            Self::Channel(topic, channel) => write!(f, "{topic}:{channel}"),
-        }
-    }
 }

@@ -27,7 +27,8 @@ pub use spawn::{Spawn, Task, TokioSpawn};
 pub use utc::rfc3339;
 
 /// Everything that a component may ask of the outside world. A clone refers to the same world.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Environment")]
 pub struct Environment {
     /// Time.
     pub clock: Arc<dyn Clock>,
@@ -71,11 +72,5 @@ impl Environment {
             // The runtime ends, and with it the task that waits here. That is no failure of the work.
             Err(_) => std::future::pending().await,
         }
-    }
-}
-
-impl std::fmt::Debug for Environment {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Environment").finish_non_exhaustive()
     }
 }

@@ -1,6 +1,5 @@
 //! What the servers need to know.
 
-use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +31,8 @@ pub struct Corruption {
 pub type CorruptionHook = Arc<dyn Fn(&Corruption) + Send + Sync>;
 
 /// Settings of the TCP and HTTP servers.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("FrontendConfig")]
 pub struct FrontendConfig {
     /// Sizes and times that clients are held to.
     pub limits: Limits,
@@ -102,16 +102,5 @@ impl FrontendConfig {
     /// blocks for a second).
     pub fn read_ahead_bytes_max(&self) -> usize {
         (4 << 20).max(2 * self.limits.max_body_size.max(self.limits.max_msg_size))
-    }
-}
-
-impl fmt::Debug for FrontendConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("FrontendConfig")
-            .field("limits", &self.limits)
-            .field("features", &self.features)
-            .field("access", &self.access)
-            .field("publish_timeout", &self.publish_timeout)
-            .finish_non_exhaustive()
     }
 }

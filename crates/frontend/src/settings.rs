@@ -1,53 +1,27 @@
 //! The settings that a node runs with, as `/config` shows and changes them.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::ValueEnum;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
 
-/// How much is logged. nsqd's levels; what is below the level is left out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// How much is logged. nsqd's names, and the numbers that `/config/log_level` shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogLevel {
-    /// Everything.
-    Debug,
+    /// Also broken connections, stalled moves, and the steps of elections.
+    Debug = 1,
     /// Starts, stops, and what changes.
     Info,
     /// What may need attention.
     Warn,
     /// What needs it.
     Error,
-    /// What ends the process.
+    /// As error: nsqd's name for what ends the process.
     Fatal,
-}
-
-impl LogLevel {
-    /// A level by its name; capitals do not matter.
-    pub fn parse(name: &[u8]) -> Option<Self> {
-        let names = [
-            ("debug", Self::Debug),
-            ("info", Self::Info),
-            ("warn", Self::Warn),
-            ("error", Self::Error),
-            ("fatal", Self::Fatal),
-        ];
-        let found = names.iter().find(|(of, _)| name.eq_ignore_ascii_case(of.as_bytes()));
-        found.map(|(_, level)| *level)
-    }
-
-    /// nsqd's number for it, as `/config/log_level` shows it.
-    const fn number(self) -> i64 {
-        match self {
-            Self::Debug => 1,
-            Self::Info => 2,
-            Self::Warn => 3,
-            Self::Error => 4,
-            Self::Fatal => 5,
-        }
-    }
 }
 
 /// The value of one setting.
@@ -69,7 +43,8 @@ pub enum Setting {
 
 /// The settings of a node under nsqd's names of its configuration file. Two can be changed while the node runs, as in
 /// nsqd: `log_level` and `nsqlookupd_tcp_addresses`. Clones show and change the same.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("EffectiveSettings")]
 pub struct EffectiveSettings(Arc<Shared>);
 
 struct Shared {
@@ -115,7 +90,7 @@ impl EffectiveSettings {
     /// The value of a setting.
     pub fn get(&self, name: &str) -> Option<Setting> {
         match name {
-            "log_level" => Some(Setting::Integer(self.log_level().number())),
+            "log_level" => Some(Setting::Integer(self.log_level() as i64)),
             "nsqlookupd_tcp_addresses" => Some(Setting::Texts(self.0.lookupd_addresses.borrow().clone())),
             fixed => self.0.fixed.get(fixed).cloned(),
         }
@@ -125,7 +100,8 @@ impl EffectiveSettings {
     pub fn set(&self, name: &str, value: &[u8]) -> Result<(), SettingError> {
         match name {
             "log_level" => {
-                let level = LogLevel::parse(value).ok_or(SettingError::InvalidValue)?;
+                let name = String::from_utf8_lossy(value);
+                let level = LogLevel::from_str(&name, true).map_err(|_| SettingError::InvalidValue)?;
                 let mut current = self.0.log_level.lock();
                 (self.0.set_log_level)(level);
                 *current = level;
@@ -140,14 +116,6 @@ impl EffectiveSettings {
             _ => return Err(SettingError::InvalidOption),
         }
         Ok(())
-    }
-}
-
-impl fmt::Debug for EffectiveSettings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("EffectiveSettings")
-            .field("fixed", &self.0.fixed)
-            .finish_non_exhaustive()
     }
 }
 

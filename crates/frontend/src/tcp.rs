@@ -81,16 +81,11 @@ impl TcpServer {
         let (broker, config, metrics) = (self.broker.clone(), Arc::clone(&self.config), self.metrics.clone());
         let (seats, busy) = (self.seats.clone(), self.busy.clone());
         let registration = self.registry.register(ClientDescription {
-            may_not_create: false,
-            is_poll: false,
             client_id: remote_ip.clone(),
             hostname: remote_ip.clone(),
-            user_agent: String::new(),
             remote_address: self.remote_address(address),
             connected_at: broker.environment().clock.wall(),
-            sample_rate: 0,
-            topology_zone: String::new(),
-            topology_region: String::new(),
+            ..ClientDescription::default()
         });
         async move {
             metrics.connections_total.increment(1);

@@ -94,6 +94,8 @@ struct Connections {
 }
 
 /// A connection's place at its port; free again on drop.
+#[derive(derive_more::Debug)]
+#[debug("Place({id:?})")]
 pub struct Place {
     places: Places,
     client: ClientMachine,
@@ -354,12 +356,6 @@ impl Drop for Place {
             Some(_) => connections.shrink(),
             None => connections.ending -= 1,
         }
-    }
-}
-
-impl std::fmt::Debug for Place {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Place").field("id", &self.id).finish_non_exhaustive()
     }
 }
 

@@ -7,7 +7,8 @@ use nsquorum_api::LimitUse;
 use parking_lot::Mutex;
 
 /// Connections that any of several ports may have; clones are the same.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("CommonRoom({:?})", _0.free)]
 pub struct CommonRoom(Arc<Shared>);
 
 /// A port that takes part.
@@ -58,12 +59,6 @@ impl CommonRoom {
 
     fn give_back(&self) {
         self.0.free.fetch_add(1, Ordering::Relaxed);
-    }
-}
-
-impl std::fmt::Debug for CommonRoom {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("CommonRoom").field(&self.0.free).finish()
     }
 }
 

@@ -1,7 +1,5 @@
 //! Whose data these are.
 
-use std::fmt;
-
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -12,7 +10,8 @@ const DRILL: [u8; 4] = [0xba, 0xc4, 0xd1, 0x11];
 ///
 /// A founded cluster's bytes are random. One that `restore` or `recover` has made has 4 random bytes, its
 /// [generation](ClusterIdentity::generation), and 4 bytes that say whether it is a drill.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{:032x}", u128::from_be_bytes(*_0))]
 pub struct ClusterId([u8; 16]);
 
 /// Who a cluster is, and what it was restored from.
@@ -75,12 +74,6 @@ impl ClusterId {
         let digits = text.len() == 32 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
         let number = digits.then(|| u128::from_str_radix(text, 16).ok())??;
         Some(Self(number.to_be_bytes()))
-    }
-}
-
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", u128::from_be_bytes(self.0))
     }
 }
 

@@ -1,7 +1,5 @@
 //! Which node, and which start of it.
 
-use std::fmt;
-
 use crate::number;
 
 number!(
@@ -12,8 +10,10 @@ number!(
 /// One start of a node, and everything until that process ends. Later starts have higher numbers.
 ///
 /// The upper half counts the starts of the directory; the lower half is random. A directory that is restored from a
-/// copy repeats a count, but never a whole number, so what two incarnations have said is never mixed up.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// copy repeats a count, but never a whole number, so what two incarnations have said is never mixed up. People
+/// are shown only the count.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{}", self.start())]
 pub struct NodeIncarnation(u64);
 
 impl NodeIncarnation {
@@ -46,13 +46,6 @@ impl NodeIncarnation {
     /// incarnation that was seen: it is another one, and its count has not risen.
     pub const fn is_outdated_by(self, seen: Self) -> bool {
         self.0 != seen.0 && self.start() <= seen.start()
-    }
-}
-
-impl fmt::Display for NodeIncarnation {
-    /// The count of starts: what people want to know.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.start().fmt(f)
     }
 }
 

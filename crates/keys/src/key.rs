@@ -14,8 +14,9 @@ const SECOND_KEY_PREFIX_BYTES: usize = KEY_BYTES_MAX - 65;
 /// How deep the arrays, objects or elements of a body may be nested if a rule reads it.
 pub const NESTING_MAX: usize = 128;
 
-/// 1 to [`KEY_BYTES_MAX`] bytes of any kind.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// 1 to [`KEY_BYTES_MAX`] bytes of any kind. Where it is shown as text, bytes that are not UTF-8 are replaced.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{}", String::from_utf8_lossy(_0))]
 pub struct Key(Bytes);
 
 impl Key {
@@ -67,13 +68,6 @@ impl Key {
         let mut bytes = self.0[..self.0.len().min(SECOND_KEY_PREFIX_BYTES)].to_vec();
         bytes.extend(format!("\n{:x}", hasher.finalize()).bytes());
         Self(bytes.into())
-    }
-}
-
-impl fmt::Display for Key {
-    /// The key as text; bytes that are not UTF-8 are replaced.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        String::from_utf8_lossy(&self.0).fmt(f)
     }
 }
 

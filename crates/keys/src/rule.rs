@@ -1,6 +1,5 @@
 //! Key rules: where the key of a message comes from.
 
-use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -14,7 +13,8 @@ const XPATH_STEPS_MAX: usize = 64;
 const RULE_BYTES_MAX: usize = 1024;
 
 /// A rule, as in `json:/seller,json:/number`. A clone is cheap.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{}", _0.terms.join(","))]
 pub struct KeyRule(pub(crate) Arc<Rule>);
 
 #[derive(Debug, PartialEq, Eq)]
@@ -151,12 +151,6 @@ impl FromStr for KeyRule {
             return Err(InvalidRule::TooLong);
         }
         Ok(Self(Arc::new(rule)))
-    }
-}
-
-impl fmt::Display for KeyRule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.terms.join(","))
     }
 }
 

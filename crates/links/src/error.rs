@@ -25,53 +25,31 @@ pub enum SendError {
     },
 }
 
-/// How a link ended, or why there is none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// How a link ended, or why there is none. Metrics show the names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, derive_more::Display, strum::AsRefStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Evidence {
     /// Nobody listens at the peer's address: together with a link that was up before, the process is gone.
+    #[display("connection refused")]
     Refused,
     /// The connection broke, or a new one broke before the peer said who it is. A dying process looks like this for a
     /// moment.
+    #[display("connection broken")]
     Reset,
     /// The peer, or this node, closed the connection in good order.
+    #[display("closed")]
     Closed,
     /// Nothing was heard for the time that a live peer never lets pass: paused, overloaded, or cut off.
+    #[display("nothing heard in time")]
     TimedOut,
     /// The address could not be resolved or reached at all.
+    #[display("address not reachable")]
     Unreachable,
     /// The peer's bytes made no sense; a mistake in one of the two programs.
+    #[display("unreadable bytes")]
     Garbled,
     /// The peer does not want this link, or this node does not want the peer.
     Rejected(Rejection),
-}
-
-impl Evidence {
-    /// The name in metrics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Refused => "refused",
-            Self::Reset => "reset",
-            Self::Closed => "closed",
-            Self::TimedOut => "timed_out",
-            Self::Unreachable => "unreachable",
-            Self::Garbled => "garbled",
-            Self::Rejected(_) => "rejected",
-        }
-    }
-}
-
-impl std::fmt::Display for Evidence {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Refused => f.write_str("connection refused"),
-            Self::Reset => f.write_str("connection broken"),
-            Self::Closed => f.write_str("closed"),
-            Self::TimedOut => f.write_str("nothing heard in time"),
-            Self::Unreachable => f.write_str("address not reachable"),
-            Self::Garbled => f.write_str("unreadable bytes"),
-            Self::Rejected(rejection) => rejection.fmt(f),
-        }
-    }
 }
 
 /// Why two nodes do not link. All but [`Rejection::Stale`] need a person, or a new incarnation.

@@ -1,6 +1,5 @@
 //! Frames: as they are sent, and as they arrive.
 
-use std::fmt;
 use std::ops::Deref;
 
 use bytes::Bytes;
@@ -9,7 +8,8 @@ use crate::Class;
 
 /// A frame to send: bytes in one or more pieces, which arrive as one. Pieces let a header go before a body that is
 /// shared with others, without a copy.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq, derive_more::Debug)]
+#[debug("Frame({bytes} bytes)")]
 pub struct Frame {
     pieces: Pieces,
     bytes: usize,
@@ -109,14 +109,10 @@ impl From<Vec<Bytes>> for Frame {
     }
 }
 
-impl fmt::Debug for Frame {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Frame({} bytes)", self.bytes)
-    }
-}
-
 /// A frame that arrived. Its credit goes back to the sender when it is dropped, so hold it for as long as its bytes
 /// take room here, and no longer. Clones of its bytes do not hold the credit.
+#[derive(derive_more::Debug)]
+#[debug("Received({} bytes, {})", bytes.len(), class.name())]
 pub struct Received {
     bytes: Bytes,
     class: Class,
@@ -171,12 +167,6 @@ impl Drop for Received {
         if let Some(credit) = self.credit.take() {
             credit.give_back();
         }
-    }
-}
-
-impl fmt::Debug for Received {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Received({} bytes, {})", self.bytes.len(), self.class.name())
     }
 }
 

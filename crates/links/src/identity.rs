@@ -1,11 +1,10 @@
 //! Who speaks, and over which connection.
 
-use std::fmt;
-
 use nsquorum_ids::{ClusterId, NodeId, NodeIncarnation};
 
 /// What a node presents to its peers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, derive_more::Display)]
+#[display("node {node} (start {incarnation})")]
 pub struct PeerIdentity {
     /// The cluster that it belongs to; `None` before it has one. Nodes of two different clusters never link; a node
     /// without one links with any, because that is how it finds its cluster.
@@ -25,15 +24,9 @@ impl PeerIdentity {
     }
 }
 
-impl fmt::Display for PeerIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {} (start {})", self.node, self.incarnation)
-    }
-}
-
 /// One connection, in one direction. Rises with every connection that a sender makes, to whichever peer; starts again
 /// with the sender's incarnation, so compare epochs of one incarnation only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub struct LinkEpoch(u64);
 
 impl LinkEpoch {
@@ -45,11 +38,5 @@ impl LinkEpoch {
     /// The number itself.
     pub const fn get(self) -> u64 {
         self.0
-    }
-}
-
-impl fmt::Display for LinkEpoch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

@@ -5,7 +5,6 @@
 //! before it exchanges the first frame with it, and refuses every earlier one from then on.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use nsquorum_ids::{NodeId, NodeIncarnation};
@@ -38,7 +37,8 @@ pub trait IncarnationRecord: Send + Sync {
 }
 
 /// The last incarnation of each other node that this one has been linked with. A clone refers to the same.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("KnownIncarnations({:?})", *_0.last.read())]
 pub struct KnownIncarnations(Arc<Inner>);
 
 #[derive(Default)]
@@ -50,12 +50,6 @@ struct Inner {
     writing: Mutex<()>,
     /// Held while a blocking thread writes. Otherwise a hanging disk would keep a thread for each time a peer dials.
     write_slot: Arc<tokio::sync::Mutex<()>>,
-}
-
-impl fmt::Debug for KnownIncarnations {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("KnownIncarnations").field(&*self.0.last.read()).finish()
-    }
 }
 
 impl KnownIncarnations {

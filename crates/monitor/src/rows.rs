@@ -136,28 +136,11 @@ impl Known<'_> {
             } else {
                 ChannelState::NoLeader
             },
-            paused: false,
-            oldest_seconds: None,
-            oldest_id: None,
-            waiting: None,
-            in_flight: None,
-            deferred: None,
-            dead: None,
-            retrying: None,
-            withdrawn: None,
-            given_up: None,
-            limited: false,
-            parked: None,
-            consumers: None,
-            finished_per_second: None,
-            done_in_seconds: None,
-            last_finish: None,
-            last_consumer: None,
             replicas: self.group.replicas.len() as u64,
             in_sync: self.group.leader.map(|_| self.group.in_sync() as u64),
             measured_at: self.measured_at,
             current: self.is_current,
-            trend: Vec::new(),
+            ..Channel::default()
         }
     }
 

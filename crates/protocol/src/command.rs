@@ -102,7 +102,8 @@ impl ConnectionState {
 }
 
 /// The first word of a command line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr)]
+#[strum(serialize_all = "UPPERCASE", const_into_str)]
 pub(crate) enum Verb {
     Identify,
     Auth,
@@ -121,38 +122,7 @@ pub(crate) enum Verb {
 impl Verb {
     /// The verb with this spelling; upper case only.
     pub(crate) fn parse(word: &[u8]) -> Option<Self> {
-        Some(match word {
-            b"IDENTIFY" => Self::Identify,
-            b"AUTH" => Self::Auth,
-            b"SUB" => Self::Sub,
-            b"RDY" => Self::Rdy,
-            b"FIN" => Self::Fin,
-            b"REQ" => Self::Req,
-            b"TOUCH" => Self::Touch,
-            b"CLS" => Self::Cls,
-            b"NOP" => Self::Nop,
-            b"PUB" => Self::Pub,
-            b"MPUB" => Self::Mpub,
-            b"DPUB" => Self::Dpub,
-            _ => return None,
-        })
-    }
-
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Identify => "IDENTIFY",
-            Self::Auth => "AUTH",
-            Self::Sub => "SUB",
-            Self::Rdy => "RDY",
-            Self::Fin => "FIN",
-            Self::Req => "REQ",
-            Self::Touch => "TOUCH",
-            Self::Cls => "CLS",
-            Self::Nop => "NOP",
-            Self::Pub => "PUB",
-            Self::Mpub => "MPUB",
-            Self::Dpub => "DPUB",
-        }
+        str::from_utf8(word).ok()?.parse().ok()
     }
 
     /// nsqd's table of which command is legal when. RDY while closing is legal here: it is ignored, not refused.

@@ -13,7 +13,8 @@ use crate::name::{ChannelName, TopicName, redacted_name};
 use crate::text::quote::go_quote;
 
 /// The first word of an error frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::AsRefStr, strum::IntoStaticStr)]
+#[strum(prefix = "E_", serialize_all = "SCREAMING_SNAKE_CASE")]
 pub enum ErrorCode {
     /// `E_INVALID`: the command, its parameters or the moment it was sent.
     Invalid,
@@ -51,32 +52,6 @@ pub enum ErrorCode {
     ReqFailed,
     /// `E_TOUCH_FAILED`: the message is not this connection's to touch.
     TouchFailed,
-}
-
-impl ErrorCode {
-    /// The word as it stands on the wire.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Invalid => "E_INVALID",
-            Self::BadTopic => "E_BAD_TOPIC",
-            Self::BadChannel => "E_BAD_CHANNEL",
-            Self::BadBody => "E_BAD_BODY",
-            Self::BadMessage => "E_BAD_MESSAGE",
-            Self::BadProtocol => "E_BAD_PROTOCOL",
-            Self::IdentifyFailed => "E_IDENTIFY_FAILED",
-            Self::AuthDisabled => "E_AUTH_DISABLED",
-            Self::AuthFailed => "E_AUTH_FAILED",
-            Self::AuthFirst => "E_AUTH_FIRST",
-            Self::Unauthorized => "E_UNAUTHORIZED",
-            Self::SubFailed => "E_SUB_FAILED",
-            Self::PubFailed => "E_PUB_FAILED",
-            Self::MpubFailed => "E_MPUB_FAILED",
-            Self::DpubFailed => "E_DPUB_FAILED",
-            Self::FinFailed => "E_FIN_FAILED",
-            Self::ReqFailed => "E_REQ_FAILED",
-            Self::TouchFailed => "E_TOUCH_FAILED",
-        }
-    }
 }
 
 /// What becomes of the connection after an error.
@@ -165,7 +140,7 @@ impl ProtocolError {
     /// The connection began with something else than the magic. The only error without a description.
     pub fn bad_protocol() -> Self {
         let code = ErrorCode::BadProtocol;
-        let payload = Bytes::from_static(code.as_str().as_bytes());
+        let payload = Bytes::from_static(<&str>::from(code).as_bytes());
         Self::Answered {
             code,
             payload,
@@ -292,7 +267,7 @@ impl ProtocolError {
     /// Gives the error another description for operators.
     pub(crate) fn redacted_as(mut self, description: &str) -> Self {
         if let Self::Answered { code, redacted, .. } = &mut self {
-            *redacted = Some(format!("{} {description}", code.as_str()).into());
+            *redacted = Some(format!("{} {description}", code.as_ref()).into());
         }
         self
     }
@@ -305,7 +280,7 @@ impl ProtocolError {
 
     fn with_parts(code: ErrorCode, description: &[&[u8]]) -> Self {
         let mut payload = Vec::with_capacity(64);
-        payload.extend_from_slice(code.as_str().as_bytes());
+        payload.extend_from_slice(code.as_ref().as_bytes());
         payload.push(b' ');
         for part in description {
             payload.extend_from_slice(part);
@@ -385,7 +360,7 @@ mod tests {
         for (error, expected) in table {
             assert_eq!(String::from_utf8_lossy(text(&error)), expected);
             assert_eq!(error.to_string(), expected);
-            assert!(expected.starts_with(error.code().unwrap().as_str()));
+            assert!(expected.starts_with(error.code().unwrap().as_ref()));
         }
     }
 

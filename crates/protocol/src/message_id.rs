@@ -1,7 +1,5 @@
 //! The 16-byte message id.
 
-use std::fmt;
-
 /// The length of a message id on the wire, in bytes.
 pub const MESSAGE_ID_LENGTH: usize = 16;
 
@@ -10,7 +8,9 @@ pub const MESSAGE_ID_LENGTH: usize = 16;
 /// The ids that this system makes are a message's number in its topic in 16 lower-case hex digits, so they sort as
 /// the numbers do. A client may send any 16 bytes, which is why the bytes are kept and [`MessageId::to_seq`] may find
 /// none: such an id is answered with "not in flight", as nsqd does, and not refused by the parser.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Debug, derive_more::Display)]
+#[debug("MessageId({self})")]
+#[display("{}", _0.escape_ascii())]
 pub struct MessageId([u8; MESSAGE_ID_LENGTH]);
 
 impl MessageId {
@@ -51,19 +51,6 @@ impl MessageId {
     /// The bytes as they stand on the wire.
     pub const fn as_bytes(&self) -> &[u8; MESSAGE_ID_LENGTH] {
         &self.0
-    }
-}
-
-impl fmt::Display for MessageId {
-    /// The bytes as text; bytes that are not printable ASCII are escaped.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.escape_ascii().fmt(f)
-    }
-}
-
-impl fmt::Debug for MessageId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "MessageId({self})")
     }
 }
 

@@ -84,7 +84,7 @@ impl<'a> NodeLogs<'a> {
         if report.last.is_some() || !findings.all(|finding| matches!(finding.place, Place::Checkpoint { .. })) {
             return None;
         }
-        let checkpoints = report.checkpoints.iter().filter_map(|(_, log_id, _)| *log_id);
+        let checkpoints = report.checkpoints.iter().filter_map(|checkpoint| checkpoint.applied);
         checkpoints.chain(report.committed).max()
     }
 

@@ -116,7 +116,11 @@ mod tests {
     fn with_only_a_checkpoint(index: u64) -> Report {
         let slot = CheckpointSlot::Purge;
         let mut report = node(None);
-        report.groups[0].checkpoints.push((slot, Some(at(index)), None));
+        report.groups[0].checkpoints.push(nsquorum_verify::CheckpointReport {
+            slot,
+            applied: Some(at(index)),
+            digest: None,
+        });
         report.findings.push(Finding {
             place: Place::Checkpoint { group: GROUP, slot },
             what: "the log ends at nothing".to_owned(),

@@ -14,7 +14,6 @@
 //! bytes for its key, and `names` for the key of HMAC-SHA256. A key's fingerprint is the first 8 bytes of its HMAC of
 //! `fingerprint`. The key file's key encrypts only the directory's data key, which is 32 random bytes.
 
-use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
@@ -94,7 +93,8 @@ impl Cipher {
 }
 
 /// The keys of a key file, or none. The first encrypts, and all decrypt.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, derive_more::Display)]
+#[display("{}", self.fingerprints().join(", "))]
 pub struct EncryptionKeys(Vec<Cipher>);
 
 /// A directory's data key, encrypted with a key of the file.
@@ -157,12 +157,6 @@ impl EncryptionKeys {
 }
 
 /// Their fingerprints.
-impl fmt::Display for EncryptionKeys {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.fingerprints().join(", "))
-    }
-}
-
 impl FromStr for EncryptionKeys {
     type Err = String;
 

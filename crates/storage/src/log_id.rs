@@ -3,7 +3,7 @@
 use nsquorum_ids::{LogIndex, Term};
 
 /// Term and index of an entry. Ordered by term, then index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 pub struct LogId {
     /// The term of the leader that appended it.
     pub term: Term,

@@ -16,7 +16,8 @@ const MIB: u64 = 1 << 20;
 pub type FatalHook = Arc<dyn Fn(&StorageError) + Send + Sync>;
 
 /// What [`crate::RocksStore::open`] needs to know. Start from [`StoreOptions::new`].
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("StoreOptions({directory:?})")]
 pub struct StoreOptions {
     /// The data directory. Missing or empty: it is made. Otherwise it must be one of nsquorum's and not in use.
     pub directory: PathBuf,
@@ -79,21 +80,5 @@ impl StoreOptions {
         self.cache_bytes = (bytes / 32).clamp(MIB, 256 * MIB);
         self.block_cache_bytes = (bytes / 8).clamp(MIB, 64 * MIB);
         self
-    }
-}
-
-impl std::fmt::Debug for StoreOptions {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StoreOptions")
-            .field("directory", &self.directory)
-            .field("founding", &self.founding)
-            .field("memtable_bytes", &self.memtable_bytes)
-            .field("cache_bytes", &self.cache_bytes)
-            .field("block_cache_bytes", &self.block_cache_bytes)
-            .field("open_files_max", &self.open_files_max)
-            .field("refuse_publishes_below_bytes", &self.refuse_publishes_below_bytes)
-            .field("refuse_all_below_bytes", &self.refuse_all_below_bytes)
-            .field("ballast_bytes", &self.ballast_bytes)
-            .finish_non_exhaustive()
     }
 }

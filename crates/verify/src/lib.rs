@@ -20,4 +20,4 @@ mod report_json;
 mod topic;
 
 pub use check::{KeyCheck, RECOVER_INTO, RESTORE_INTO, VerifyOptions, verify};
-pub use report::{ChannelReport, GroupReport, MessageLine, NodeReport, Outcome, Report, TopicReport};
+pub use report::{ChannelReport, CheckpointReport, GroupReport, MessageLine, NodeReport, Outcome, Report, TopicReport};

@@ -1,4 +1,4 @@
-//! What `verify` found.
+//! What `verify` found. The names of the fields are those of its JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,9 +8,11 @@ use nsquorum_consensus::MetadataState;
 use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
 use nsquorum_storage::inspect::{FileCounts, Finding, Place, RowRun, StoredGroup};
 use nsquorum_storage::{CheckpointSlot, EntryKind, Identity, LogId, Vote};
-use nsquorum_topic::{Attempts, ChannelIncarnation, Digest, LogTime, MedianTime, Seq, SeqRange, TopicState};
+use nsquorum_topic::{Attempts, ChannelIncarnation, Digest, LogTime, MedianTime, Seq, TopicState};
+use serde::Serialize;
 
 use crate::replay::Replayed;
+use crate::report_json::{as_optional_text, as_text};
 
 /// The outcome in one word; the command's exit status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +70,7 @@ impl NodeReport {
 }
 
 /// One group's log and state.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct GroupReport {
     /// The group.
     pub group: GroupId,
@@ -81,21 +83,24 @@ pub struct GroupReport {
     /// The last entry; if there is none, the purge point.
     pub last: Option<LogId>,
     /// The same without the terms that a recovery has added at the end.
+    #[serde(skip)]
     pub last_before_recovery: Option<LogId>,
     /// How far the log is known to be committed.
     pub committed: Option<LogId>,
     /// The first entry of each term that the log has.
+    #[serde(skip)]
     pub term_starts: Vec<LogId>,
     /// Entries in the log.
     pub entries: u64,
     /// Bytes of them, headers included.
     pub entry_bytes: u64,
-    /// The checkpoints that could be read: place, last applied entry, digest of the state.
-    pub checkpoints: Vec<(CheckpointSlot, Option<LogId>, Option<Digest>)>,
+    /// The checkpoints that could be read.
+    pub checkpoints: Vec<CheckpointReport>,
     /// The topic's state at the end of the log. `None` for the metadata group, and where damage left nothing to begin
     /// at.
     pub topic: Option<TopicReport>,
     /// Whether the index of dedup keys is known to have the log's rows and no others, of those that still hold a key.
+    #[serde(skip)]
     pub has_exact_key_index: bool,
 }
 
@@ -105,7 +110,11 @@ impl GroupReport {
         let is_topic = stored.group != GroupId::METADATA;
         let checkpoints = stored.checkpoints.iter().map(|(slot, checkpoint)| {
             let state = is_topic.then(|| TopicState::decode(&checkpoint.state).ok()).flatten();
-            (*slot, checkpoint.log_id, state.map(|state| state.digest()))
+            CheckpointReport {
+                slot: *slot,
+                applied: checkpoint.log_id,
+                digest: state.map(|state| state.digest()),
+            }
         });
         Self {
             group: stored.group,
@@ -137,6 +146,19 @@ impl GroupReport {
     }
 }
 
+/// A checkpoint of a group.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct CheckpointReport {
+    /// Its place.
+    #[serde(serialize_with = "as_text")]
+    pub slot: CheckpointSlot,
+    /// The last entry that it has applied.
+    pub applied: Option<LogId>,
+    /// Of a topic's state.
+    #[serde(serialize_with = "as_optional_text")]
+    pub digest: Option<Digest>,
+}
+
 /// The runs of each term. Only a hole makes more than one.
 fn terms(stored: &StoredGroup) -> impl DoubleEndedIterator<Item = &[RowRun]> {
     stored
@@ -157,11 +179,12 @@ fn last_before_recovery(stored: &StoredGroup) -> Option<LogId> {
 }
 
 /// A topic's state after the last entry of its log.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct TopicReport {
     /// The number that the next message gets.
     pub next_seq: Seq,
     /// What the nodes' clocks showed when the last batch was written.
+    #[serde(skip)]
     pub written_at: MedianTime,
     /// Messages ever accepted.
     pub message_count: u64,
@@ -172,10 +195,13 @@ pub struct TopicReport {
     /// Batches of the log that were replayed and were void.
     pub replayed_void: u64,
     /// Whether the topic was deleted.
+    #[serde(rename = "deleted")]
     pub is_deleted: bool,
     /// Digest of the state after the last entry. A lone node commits all of its log when it starts.
+    #[serde(serialize_with = "as_text")]
     pub digest: Digest,
     /// Digest after the last entry known to be committed, if it is another entry and was passed by the replay.
+    #[serde(serialize_with = "as_optional_text")]
     pub committed_digest: Option<Digest>,
     /// Every number below it is needed by no channel.
     pub purge_floor: Seq,
@@ -183,40 +209,66 @@ pub struct TopicReport {
     pub index_points: u64,
     /// How many unfinished messages cannot be read because entries are purged; may be 0. `None` if the state needs no
     /// purged entry. `Some` adds a finding at [`Place::PurgedEntries`].
+    #[serde(skip)]
     pub missing_count: Option<u64>,
     /// Where deliveries stop while the topic is paused.
     pub paused_at: Option<Seq>,
-    /// Deferred messages that are released to the channels: due time on the log clock, number.
-    pub deferred: Vec<(LogTime, Seq)>,
-    /// Deferred messages still in the topic: number, delay in milliseconds.
-    pub unreleased: Vec<(Seq, u32)>,
+    /// Deferred messages that are released to the channels.
+    pub deferred: Vec<Deferred>,
+    /// Deferred messages still in the topic.
+    pub unreleased: Vec<Unreleased>,
     /// The channels, oldest first.
     pub channels: Vec<ChannelReport>,
     /// The accepted messages that the log still holds, from the first index point on; only if they were asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub messages: Option<Vec<MessageLine>>,
 }
 
 /// A channel's cursor.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ChannelReport {
     /// The channel.
     pub incarnation: ChannelIncarnation,
     /// Its name.
     pub name: String,
     /// Whether it is paused.
+    #[serde(rename = "paused")]
     pub is_paused: bool,
     /// How many messages it has not finished.
+    #[serde(skip)]
     pub unfinished: u64,
     /// The first unfinished number: everything below it is finished.
     pub floor: Seq,
-    /// What is finished above the floor, ascending.
-    pub finished: Vec<SeqRange>,
-    /// Requeued messages: number, attempts made, not before (log clock).
-    pub exceptions: Vec<(Seq, Attempts, Option<LogTime>)>,
+    /// What is finished above the floor, ascending: the first and the last number of each range.
+    pub finished: Vec<(Seq, Seq)>,
+    /// Requeued messages.
+    pub exceptions: Vec<Requeued>,
+}
+
+/// A deferred message, and when it is due on the log clock.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Deferred {
+    pub(crate) seq: Seq,
+    pub(crate) due: LogTime,
+}
+
+/// A deferred message whose delay has not begun.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Unreleased {
+    pub(crate) seq: Seq,
+    pub(crate) delay_ms: u32,
+}
+
+/// A requeued message. Its time is on the log clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Requeued {
+    pub(crate) seq: Seq,
+    pub(crate) attempts: Attempts,
+    pub(crate) not_before: Option<LogTime>,
 }
 
 /// An accepted message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct MessageLine {
     /// Its number.
     pub seq: Seq,

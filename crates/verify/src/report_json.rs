@@ -3,11 +3,12 @@
 //! A report may list millions of messages, so these are plain structs. A tree of JSON values would need a hundred times
 //! their size.
 
-use nsquorum_storage::inspect::{Finding, Place};
-use nsquorum_storage::{LogId, Vote};
-use serde::Serialize;
+use std::fmt::Display;
 
-use crate::report::{ChannelReport, GroupReport, MessageLine, Outcome, Report, TopicReport};
+use nsquorum_storage::inspect::{FileCounts, Finding, Place};
+use serde::{Serialize, Serializer};
+
+use crate::report::{GroupReport, Outcome, Report};
 
 impl Report {
     /// The report as one JSON object.
@@ -25,8 +26,8 @@ struct ReportJson<'a> {
     encryption_key: Option<&'a str>,
     findings: Vec<FindingJson<'a>>,
     notes: Vec<FindingJson<'a>>,
-    files: FilesJson,
-    groups: Vec<GroupJson<'a>>,
+    files: FileCounts,
+    groups: &'a [GroupReport],
 }
 
 #[derive(Serialize)]
@@ -34,15 +35,6 @@ struct IdentityJson<'a> {
     cluster: &'a str,
     node: u64,
     incarnation: u64,
-}
-
-#[derive(Serialize)]
-struct FilesJson {
-    logs: u64,
-    log_records: u64,
-    tables: u64,
-    blobs: u64,
-    bytes: u64,
 }
 
 impl<'a> ReportJson<'a> {
@@ -62,14 +54,8 @@ impl<'a> ReportJson<'a> {
             encryption_key: report.encryption_key.as_deref(),
             findings: report.findings.iter().map(FindingJson::of).collect(),
             notes: report.notes.iter().map(FindingJson::of).collect(),
-            files: FilesJson {
-                logs: report.files.logs,
-                log_records: report.files.log_records,
-                tables: report.files.tables,
-                blobs: report.files.blobs,
-                bytes: report.files.bytes,
-            },
-            groups: report.groups.iter().map(GroupJson::of).collect(),
+            files: report.files,
+            groups: &report.groups,
         }
     }
 }
@@ -113,202 +99,10 @@ impl<'a> FindingJson<'a> {
     }
 }
 
-#[derive(Serialize)]
-struct LogIdJson {
-    term: u64,
-    index: u64,
+pub(crate) fn as_text<S: Serializer>(value: &impl Display, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(value)
 }
 
-impl LogIdJson {
-    fn of(log_id: LogId) -> Self {
-        Self {
-            term: log_id.term.get(),
-            index: log_id.index.get(),
-        }
-    }
-}
-
-#[derive(Serialize)]
-struct VoteJson {
-    term: u64,
-    node: u64,
-    committed: bool,
-}
-
-impl VoteJson {
-    fn of(vote: Vote) -> Self {
-        Self {
-            term: vote.term.get(),
-            node: vote.node.get(),
-            committed: vote.committed,
-        }
-    }
-}
-
-#[derive(Serialize)]
-struct CheckpointJson {
-    slot: String,
-    applied: Option<LogIdJson>,
-    digest: Option<String>,
-}
-
-#[derive(Serialize)]
-struct GroupJson<'a> {
-    group: u64,
-    name: Option<&'a str>,
-    vote: Option<VoteJson>,
-    purged: Option<LogIdJson>,
-    last: Option<LogIdJson>,
-    committed: Option<LogIdJson>,
-    entries: u64,
-    entry_bytes: u64,
-    checkpoints: Vec<CheckpointJson>,
-    topic: Option<TopicJson<'a>>,
-}
-
-impl<'a> GroupJson<'a> {
-    fn of(group: &'a GroupReport) -> Self {
-        let checkpoints = group.checkpoints.iter().map(|(slot, log_id, digest)| CheckpointJson {
-            slot: slot.to_string(),
-            applied: log_id.map(LogIdJson::of),
-            digest: digest.map(|digest| digest.to_string()),
-        });
-        Self {
-            group: group.group.get(),
-            name: group.name.as_deref(),
-            vote: group.vote.map(VoteJson::of),
-            purged: group.purged.map(LogIdJson::of),
-            last: group.last.map(LogIdJson::of),
-            committed: group.committed.map(LogIdJson::of),
-            entries: group.entries,
-            entry_bytes: group.entry_bytes,
-            checkpoints: checkpoints.collect(),
-            topic: group.topic.as_ref().map(TopicJson::of),
-        }
-    }
-}
-
-#[derive(Serialize)]
-struct DeferredJson {
-    seq: u64,
-    due: u64,
-}
-
-#[derive(Serialize)]
-struct UnreleasedJson {
-    seq: u64,
-    delay_ms: u32,
-}
-
-#[derive(Serialize)]
-struct MessageJson {
-    seq: u64,
-    length: u32,
-    crc32c: u32,
-    defer_ms: u32,
-}
-
-impl MessageJson {
-    fn of(message: &MessageLine) -> Self {
-        Self {
-            seq: message.seq.get(),
-            length: message.length,
-            crc32c: message.crc32c,
-            defer_ms: message.defer_ms,
-        }
-    }
-}
-
-#[derive(Serialize)]
-struct TopicJson<'a> {
-    next_seq: u64,
-    message_count: u64,
-    void_batches: u64,
-    replayed_accepted: u64,
-    replayed_void: u64,
-    deleted: bool,
-    digest: String,
-    committed_digest: Option<String>,
-    purge_floor: u64,
-    index_points: u64,
-    paused_at: Option<u64>,
-    deferred: Vec<DeferredJson>,
-    unreleased: Vec<UnreleasedJson>,
-    channels: Vec<ChannelJson<'a>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    messages: Option<Vec<MessageJson>>,
-}
-
-impl<'a> TopicJson<'a> {
-    fn of(topic: &'a TopicReport) -> Self {
-        let deferred = topic.deferred.iter().map(|(due, seq)| DeferredJson {
-            seq: seq.get(),
-            due: due.get(),
-        });
-        let unreleased = topic.unreleased.iter().map(|(seq, delay_ms)| UnreleasedJson {
-            seq: seq.get(),
-            delay_ms: *delay_ms,
-        });
-        let messages = topic.messages.as_deref();
-        Self {
-            next_seq: topic.next_seq.get(),
-            message_count: topic.message_count,
-            void_batches: topic.void_batches,
-            replayed_accepted: topic.replayed_accepted,
-            replayed_void: topic.replayed_void,
-            deleted: topic.is_deleted,
-            digest: topic.digest.to_string(),
-            committed_digest: topic.committed_digest.map(|digest| digest.to_string()),
-            purge_floor: topic.purge_floor.get(),
-            index_points: topic.index_points,
-            paused_at: topic.paused_at.map(|seq| seq.get()),
-            deferred: deferred.collect(),
-            unreleased: unreleased.collect(),
-            channels: topic.channels.iter().map(ChannelJson::of).collect(),
-            messages: messages.map(|messages| messages.iter().map(MessageJson::of).collect()),
-        }
-    }
-}
-
-#[derive(Serialize)]
-struct ExceptionJson {
-    seq: u64,
-    attempts: u64,
-    not_before: Option<u64>,
-}
-
-#[derive(Serialize)]
-struct ChannelJson<'a> {
-    incarnation: u64,
-    name: &'a str,
-    paused: bool,
-    floor: u64,
-    /// The first and the last number of each range.
-    finished: Vec<[u64; 2]>,
-    exceptions: Vec<ExceptionJson>,
-}
-
-impl<'a> ChannelJson<'a> {
-    fn of(channel: &'a ChannelReport) -> Self {
-        let finished = channel
-            .finished
-            .iter()
-            .map(|range| [range.first().get(), range.last().get()]);
-        let exceptions = channel
-            .exceptions
-            .iter()
-            .map(|(seq, attempts, not_before)| ExceptionJson {
-                seq: seq.get(),
-                attempts: u64::from(attempts.get()),
-                not_before: not_before.map(|time| time.get()),
-            });
-        Self {
-            incarnation: channel.incarnation.get(),
-            name: &channel.name,
-            paused: channel.is_paused,
-            floor: channel.floor.get(),
-            finished: finished.collect(),
-            exceptions: exceptions.collect(),
-        }
-    }
+pub(crate) fn as_optional_text<S: Serializer>(value: &Option<impl Display>, serializer: S) -> Result<S::Ok, S::Error> {
+    value.as_ref().map(ToString::to_string).serialize(serializer)
 }

@@ -5,12 +5,12 @@ use nsquorum_consensus::{Impossible, Machine};
 use nsquorum_ids::LogIndex;
 use nsquorum_storage::inspect::{GroupFindings, StoredGroup};
 use nsquorum_storage::{Entry, EntryKind};
-use nsquorum_topic::{BatchView, Digest, MessageView, Seq, SeqRange, TopicState};
+use nsquorum_topic::{BatchView, Digest, MessageView, Seq, TopicState};
 
 use crate::key_sums::KeySums;
 use crate::reading::{BatchLine, Reading};
 use crate::replay::Replay;
-use crate::report::{ChannelReport, MessageLine, TopicReport};
+use crate::report::{ChannelReport, Deferred, MessageLine, Requeued, TopicReport, Unreleased};
 
 /// A topic's state under replay, and a reader beside it.
 #[derive(Debug)]
@@ -57,6 +57,7 @@ impl TopicReplay {
         }
         let state = &self.state;
         self.reading.check(state, purged, findings);
+        let deferrals = &state.queue.deferrals;
         TopicReport {
             next_seq: state.next_seq(),
             written_at: state.clock().median_at(state.time()),
@@ -71,8 +72,11 @@ impl TopicReplay {
             index_points: state.points.iter().len() as u64,
             missing_count,
             paused_at: state.queue.paused_at(),
-            deferred: state.queue.deferrals.due().collect(),
-            unreleased: state.queue.deferrals.unreleased().collect(),
+            deferred: deferrals.due().map(|(due, seq)| Deferred { seq, due }).collect(),
+            unreleased: deferrals
+                .unreleased()
+                .map(|(seq, delay_ms)| Unreleased { seq, delay_ms })
+                .collect(),
             channels: state
                 .channels()
                 .filter(|channel| channel.as_view().is_none())
@@ -85,7 +89,11 @@ impl TopicReplay {
                     finished: ranges(channel.finished_above_floor()),
                     exceptions: channel
                         .exceptions()
-                        .map(|(seq, exception)| (seq, exception.attempts, exception.not_before))
+                        .map(|(seq, exception)| Requeued {
+                            seq,
+                            attempts: exception.attempts,
+                            not_before: exception.not_before,
+                        })
                         .collect(),
                 })
                 .collect(),
@@ -184,14 +192,12 @@ impl Replay for TopicReplay {
     }
 }
 
-fn ranges(numbers: impl Iterator<Item = Seq>) -> Vec<SeqRange> {
-    let mut ranges: Vec<SeqRange> = Vec::new();
+fn ranges(numbers: impl Iterator<Item = Seq>) -> Vec<(Seq, Seq)> {
+    let mut ranges: Vec<(Seq, Seq)> = Vec::new();
     for seq in numbers {
         match ranges.last_mut() {
-            Some(last) if last.last().next() == seq => {
-                *last = SeqRange::new(last.first(), seq).expect("the numbers ascend");
-            }
-            _ => ranges.push(SeqRange::single(seq)),
+            Some((_, last)) if last.next() == seq => *last = seq,
+            _ => ranges.push((seq, seq)),
         }
     }
     ranges

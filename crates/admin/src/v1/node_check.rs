@@ -39,7 +39,7 @@ impl Admin {
             };
             return Ok(answer(snapshot.origin(), checked));
         }
-        let had_turn = node.health == Verdict::Leaving.name();
+        let had_turn = node.health == Verdict::Leaving.to_string();
         let checked = self.ask_for_turn(&snapshot, node).await?;
         if checked.must_stay.is_none() && !had_turn {
             entry.what = Some(format!("give {} its turn to stop", node.node.name));

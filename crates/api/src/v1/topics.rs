@@ -10,12 +10,13 @@ use crate::position::{Id, Timestamp};
 use crate::problem::Problem;
 
 /// The first of these that fits a channel.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema, Default)]
 #[serde(rename_all = "snake_case")]
 pub enum ChannelState {
     /// Its topic has no leader.
     NoLeader,
     /// Its leader has reported nothing yet.
+    #[default]
     Unknown,
     /// It or its topic is paused.
     Paused,
@@ -56,7 +57,7 @@ pub enum TopicState {
 as_word!(TopicState);
 
 /// A channel. The view `NAME.dead` is not listed by itself.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema, Default)]
 pub struct Channel {
     /// Its topic.
     pub topic: String,
@@ -184,7 +185,7 @@ pub struct Replica {
 
 /// A TCP connection. The client has written `client_id`, `hostname` and `user_agent`, and an auth server or a
 /// certificate `identity`: all are untrusted.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema, Default)]
 pub struct Client {
     /// The node that it is connected to.
     pub node: NodeName,

@@ -4,7 +4,6 @@
 //! a window and a whole one. A sketch keeps counts in buckets that grow by 2 %, so a percentile is off by 1 % at most,
 //! and a channel costs at most 2,048 counters per half, in practice a few hundred.
 
-use std::fmt;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
@@ -62,7 +61,8 @@ pub struct LatencyPercentile {
 }
 
 /// The latencies of one channel.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("LatencyWindow({}, {})", current.count(), previous.count())]
 pub(crate) struct LatencyWindow {
     /// The latest half of the window.
     current: DDSketch,
@@ -90,13 +90,6 @@ impl LatencyWindow {
             self.current_since = now;
         }
         self.current.add(latency.as_nanos() as f64);
-    }
-}
-
-impl fmt::Debug for LatencyWindow {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let counts = (self.current.count(), self.previous.count());
-        f.debug_tuple("LatencyWindow").field(&counts).finish()
     }
 }
 

@@ -52,12 +52,12 @@ enum Reason {
 
 impl Reason {
     /// The name in metrics and logs.
-    const fn name(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Self::Silence => "silence",
             Self::DamagedLog => "damaged_log",
             Self::SlowDisk => "slow_disk",
-            Self::Unfit(why) => why.name(),
+            Self::Unfit(why) => why.into(),
             Self::Removed => "removed",
             Self::Spread => "spread",
         }

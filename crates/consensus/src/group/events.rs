@@ -1,6 +1,5 @@
 //! The interface between a topic's group and the broker: events one way, the log the other.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -114,6 +113,8 @@ pub trait TopicLog: Send + Sync {
 }
 
 /// A topic's group on this node.
+#[derive(derive_more::Debug)]
+#[debug("TopicGroup({name}, {group})")]
 pub struct TopicGroup {
     /// The topic.
     pub name: TopicName,
@@ -123,15 +124,6 @@ pub struct TopicGroup {
     pub log: Arc<dyn TopicLog>,
     /// What happens in it.
     pub events: mpsc::UnboundedReceiver<TopicEvent>,
-}
-
-impl fmt::Debug for TopicGroup {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TopicGroup")
-            .field("name", &self.name)
-            .field("group", &self.group)
-            .finish_non_exhaustive()
-    }
 }
 
 /// Serves the topics of the cluster to this node's clients: the broker.

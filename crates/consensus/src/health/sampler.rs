@@ -131,7 +131,7 @@ impl HealthSampler {
 }
 
 fn log_change(before: Verdict, report: &HealthReport) {
-    let verdict = report.verdict.name();
+    let verdict: &str = report.verdict.into();
     if matches!(report.verdict, Verdict::SlowDisk | Verdict::Sick(_) | Verdict::Out(_)) {
         tracing::warn!(verdict, disk = ?report.disk, stuck_links = ?report.stuck_links, "this node is not well");
     } else {

@@ -13,8 +13,9 @@ pub enum Sickness {
     Link,
 }
 
-/// How a node is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// How a node is. Logs and JSON show the names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::Display, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Verdict {
     /// Nothing speaks against it.
     #[default]
@@ -40,20 +41,6 @@ impl Verdict {
     pub const NO_MAJORITY: &str = "no majority of the cluster's nodes answers";
     /// What a node with a hanging disk tells its clients.
     pub const DISK_HANGS: &str = "this node's disk hangs";
-
-    /// The name in logs and in JSON.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Fit => "fit",
-            Self::SlowDisk => "slow_disk",
-            Self::Sick(_) => "sick",
-            Self::Leaving => "leaving",
-            Self::Out(_) => "out",
-            Self::Recovering(_) => "recovering",
-            Self::NoMajority => "no_majority",
-            Self::Silent => "silent",
-        }
-    }
 
     /// Whether the node works and stays, so that it may get replicas and other nodes may stop.
     pub const fn is_dependable(self) -> bool {
@@ -94,8 +81,9 @@ pub struct NodeHealth {
     pub stop: StopStage,
 }
 
-/// Why a node leads only what no other can.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Why a node leads only what no other can. Metrics, logs and the status show the names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Unfit {
     /// It has withdrawn because of a sickness.
     Out,
@@ -120,22 +108,6 @@ pub enum Unfit {
 }
 
 impl Unfit {
-    /// The name in metrics, logs and the status.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Out => "out",
-            Self::Leaving => "leaving",
-            Self::Weaker => "weaker",
-            Self::FullDisk => "full_disk",
-            Self::Tombstone => "tombstone",
-            Self::SlowDisk => "slow_disk",
-            Self::WrongClock => "wrong_clock",
-            Self::DamagedLog => "damaged_log",
-            Self::Sick => "sick",
-            Self::Draining => "draining",
-        }
-    }
-
     /// Whether a leader hands over for this reason.
     pub(crate) const fn gives_way(self) -> bool {
         !matches!(self, Self::Sick | Self::Draining)

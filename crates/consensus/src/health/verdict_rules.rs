@@ -22,7 +22,7 @@ const OTHERS_FAST_FOR: Duration = Duration::from_secs(3);
 /// that all nodes share, the others get stuck too within this time.
 const SICK_ALONE_FOR: Duration = Duration::from_secs(10);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct VerdictRules {
     me: NodeId,
     others_fast_for: Duration,
@@ -39,17 +39,7 @@ pub(super) struct VerdictRules {
 
 impl VerdictRules {
     pub(super) fn new(me: NodeId) -> Self {
-        Self {
-            me,
-            others_fast_for: Duration::ZERO,
-            others_not_slow_for: Duration::ZERO,
-            others_well_linked_for: Duration::ZERO,
-            sick_alone_for: Duration::ZERO,
-            has_dead_link: false,
-            withdrawal: Probation::default(),
-            last_sickness: None,
-            slow_disk: Probation::default(),
-        }
+        Self { me, ..Self::default() }
     }
 
     pub(super) const fn set_dead_link(&mut self, has_dead_link: bool) {

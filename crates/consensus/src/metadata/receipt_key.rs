@@ -1,11 +1,10 @@
 //! The key with which all nodes sign the receipts of HTTP workers.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// See the module documentation.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug)]
+#[debug("ReceiptKey")]
 pub struct ReceiptKey {
     /// Random.
     pub bytes: [u8; 32],
@@ -26,12 +25,6 @@ impl ReceiptKey {
                 ..proposed.clone()
             },
         }
-    }
-}
-
-impl fmt::Debug for ReceiptKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ReceiptKey")
     }
 }
 

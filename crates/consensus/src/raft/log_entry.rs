@@ -14,6 +14,8 @@ use super::membership::{MalformedMembership, RaftMembership, decode_membership, 
 
 /// What a leader proposes: a payload behind room for the entry header, which is patched in place when openraft has
 /// assigned term and index. The body bytes are written once, here, and are then what the disk and the wire get.
+#[derive(derive_more::Display)]
+#[display("{self:?}")]
 pub(crate) struct Proposal {
     pub(crate) kind: EntryKind,
     pub(crate) buffer: BytesMut,
@@ -32,12 +34,6 @@ impl fmt::Debug for Proposal {
     }
 }
 
-impl fmt::Display for Proposal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
-    }
-}
-
 #[derive(Debug)]
 enum Content {
     Blank,
@@ -52,7 +48,8 @@ enum Content {
 }
 
 /// An entry with its place in the log.
-#[derive(Debug)]
+#[derive(Debug, derive_more::Display)]
+#[display("T{}-{index}", leader.term)]
 pub(crate) struct LogEntry {
     leader: CommittedLeaderId<u64>,
     index: u64,
@@ -118,12 +115,6 @@ impl LogEntry {
 
 fn header_room() -> BytesMut {
     BytesMut::zeroed(ENTRY_HEADER_BYTES)
-}
-
-impl fmt::Display for LogEntry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "T{}-{}", self.leader.term, self.index)
-    }
 }
 
 impl RaftEntry for LogEntry {

@@ -1,11 +1,10 @@
 //! The name of a group in messages to people.
 
-use std::fmt;
-
 use nsquorum_protocol::TopicName;
 
 /// The name of a group in messages to people.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{}", _0.as_ref().map_or("(metadata)", TopicName::as_str))]
 pub(crate) struct GroupName(Option<TopicName>);
 
 impl GroupName {
@@ -21,14 +20,5 @@ impl GroupName {
 impl From<TopicName> for GroupName {
     fn from(topic: TopicName) -> Self {
         Self(Some(topic))
-    }
-}
-
-impl fmt::Display for GroupName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
-            Some(topic) => f.write_str(topic.as_str()),
-            None => f.write_str("(metadata)"),
-        }
     }
 }

@@ -1,6 +1,5 @@
 //! Replicas as Raft numbers them, and the nodes that hold them.
 
-use std::fmt;
 use std::sync::Arc;
 
 use nsquorum_ids::{GroupId, NodeId, number};
@@ -23,7 +22,8 @@ pub(crate) trait ReplicaPlacement: Send + Sync {
 }
 
 /// The nodes of one group's replicas.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("ReplicaNodes({group})")]
 pub(crate) struct ReplicaNodes {
     group: GroupId,
     placement: Arc<dyn ReplicaPlacement>,
@@ -40,13 +40,5 @@ impl ReplicaNodes {
 
     pub(crate) fn replica_on(&self, node: NodeId) -> ReplicaId {
         self.placement.replica_on(self.group, node)
-    }
-}
-
-impl fmt::Debug for ReplicaNodes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ReplicaNodes")
-            .field("group", &self.group)
-            .finish_non_exhaustive()
     }
 }

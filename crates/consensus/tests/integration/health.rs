@@ -12,7 +12,7 @@ use crate::disk::MemoryDisk;
 
 async fn until_judged(cluster: &TestCluster<MemoryDisk>, at: u64, of: u64, verdict: Verdict) {
     let asked = cluster.cluster(node(at));
-    until(verdict.name(), || (asked.verdict(node(of)) == verdict).then_some(())).await;
+    until(verdict.into(), || (asked.verdict(node(of)) == verdict).then_some(())).await;
 }
 
 #[test]

@@ -116,24 +116,17 @@ fn workers(topics: &[TopicStats], query: &GetClients) -> (Vec<ClientRow>, u64) {
 fn worker_row(topic: &str, channel: &str, stats: &SubscriptionStats) -> ClientRow {
     let name = &stats.client.client_id;
     let client = Client {
-        node: NodeName::default(),
         // It has no connection, and lists are sorted by this.
         address: format!("{topic}/{channel}/{name}"),
         client_id: name.clone(),
         hostname: name.clone(),
         user_agent: stats.client.user_agent.clone(),
-        identity: None,
-        tls: false,
         connected_at: Timestamp(stats.client.connected_at.as_nanos()),
         topic: Some(topic.to_owned()),
         channel: Some(channel.to_owned()),
         ready: Some(stats.ready_count.into()),
         in_flight: Some(stats.in_flight_count),
-        oldest_held: None,
-        finished: None,
-        requeued: None,
-        published: 0,
-        publishes_to: Vec::new(),
+        ..Client::default()
     };
     ClientRow {
         client,

@@ -138,7 +138,7 @@ fn percentile(percentile: &LatencyPercentile) -> PercentileJson {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct ClientJson<'a> {
     client_id: &'a str,
     hostname: &'a str,
@@ -303,27 +303,11 @@ fn client(client: &ClientDescription, state: ConnectionState) -> ClientJson<'_> 
         version: "V2",
         remote_address: &client.remote_address,
         state: state.number(),
-        ready_count: 0,
-        in_flight_count: 0,
-        message_count: 0,
-        deliveries: DeliveriesJson::default(),
-        finish_count: 0,
-        requeue_count: 0,
         connect_ts: client.connected_at.as_secs(),
         sample_rate: client.sample_rate,
-        deflate: false,
-        snappy: false,
         user_agent: &client.user_agent,
-        authed: false,
-        auth_identity: "",
-        auth_identity_url: "",
         topology_zone: &client.topology_zone,
         topology_region: &client.topology_region,
-        pub_counts: Vec::new(),
-        tls: false,
-        tls_cipher_suite: "",
-        tls_version: "",
-        tls_negotiated_protocol: "",
-        tls_negotiated_protocol_is_mutual: false,
+        ..ClientJson::default()
     }
 }

@@ -18,7 +18,8 @@ use super::settings::{MinVersion, TlsError, versions};
 use super::trust::Roots;
 
 /// A TLS client; clones share it.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("ClientTls")]
 pub struct ClientTls {
     root_ca: Option<PathBuf>,
     min_version: MinVersion,
@@ -188,11 +189,5 @@ impl ServerCertVerifier for ServerVerifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
-    }
-}
-
-impl std::fmt::Debug for ClientTls {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("ClientTls")
     }
 }

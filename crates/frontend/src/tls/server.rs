@@ -17,7 +17,8 @@ use super::settings::{ClientAuth, TlsError, TlsSettings, versions};
 use super::trust::parse;
 
 /// A TLS server; clones share it.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("ServerTls")]
 pub struct ServerTls(Arc<Shared>);
 
 struct Shared {
@@ -129,11 +130,5 @@ impl Contents {
         config.send_tls13_tickets = 0;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         Ok(config)
-    }
-}
-
-impl std::fmt::Debug for ServerTls {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("ServerTls")
     }
 }

@@ -3,11 +3,8 @@
 //! The common case, a socket without anything, is one branch away from it. A layer is put on between two bytes: what
 //! the client had already sent behind the last command before it belongs to the layer, and goes there first.
 
-mod carrier;
 mod compressed;
 mod rewound;
-
-pub(crate) use carrier::Carrier;
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -18,10 +15,15 @@ use nsquorum_http::Socket;
 use nsquorum_protocol::Compression;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 
 use crate::tls::{ServerTls, TlsSession};
 use compressed::Compressed;
 use rewound::Rewound;
+
+/// What lies under the compression: a socket, or TLS on it.
+type Carrier = Either<Socket, Box<TlsStream<Rewound>>>;
 
 /// What a connection reads from and writes to.
 #[derive(Debug)]
@@ -45,7 +47,7 @@ impl Transport {
         deadline: Sleep,
         unread: BytesMut,
     ) -> Result<(Self, TlsSession), Box<HandshakeFailed>> {
-        let Self::Plain(Carrier::Socket(socket)) = self else {
+        let Self::Plain(Carrier::Left(socket)) = self else {
             unreachable!("TLS is granted once, and never on top of a compression");
         };
         match tls
@@ -57,7 +59,7 @@ impl Transport {
             Ok(mut stream) => {
                 stream.get_mut().0.without_deadline();
                 let session = TlsSession::of(stream.get_ref().1);
-                Ok((Self::Plain(Carrier::Tls(Box::new(stream))), session))
+                Ok((Self::Plain(Carrier::Right(Box::new(stream))), session))
             }
             Err((cause, rewound)) => Err(Box::new(HandshakeFailed {
                 cause,
@@ -81,15 +83,15 @@ impl Transport {
             Self::Compressed(compressed) => compressed.carrier(),
         };
         match carrier {
-            Carrier::Socket(socket) => socket,
-            Carrier::Tls(stream) => stream.get_mut().0.socket(),
+            Carrier::Left(socket) => socket,
+            Carrier::Right(stream) => stream.get_mut().0.socket(),
         }
     }
 }
 
 impl From<Socket> for Transport {
     fn from(socket: Socket) -> Self {
-        Self::Plain(Carrier::Socket(socket))
+        Self::Plain(Carrier::Left(socket))
     }
 }
 

@@ -8,7 +8,6 @@ mod refused_callers;
 mod sign_on;
 mod tokens;
 
-use std::fmt;
 use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -109,7 +108,8 @@ pub struct ClusterAccess {
 }
 
 /// See the module documentation. Clones are the same.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Access")]
 pub struct Access(Arc<Shared>);
 
 struct Shared {
@@ -472,13 +472,4 @@ fn log_refusal(entry: &AuditEntry, refusal: &Refusal) {
     counter!("nsquorum_requests_refused_total", "why" => refusal.name()).increment(1);
     let ip = entry.client.ip.map(tracing::field::display);
     tracing::warn!(client = ip, path = entry.path, "refused a request: {refusal}");
-}
-
-impl fmt::Debug for Access {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Access")
-            .field("admin_networks", &self.0.settings.admin_networks)
-            .field("policy", &self.policy())
-            .finish_non_exhaustive()
-    }
 }

@@ -346,7 +346,7 @@ impl Core {
     /// stands.
     pub(super) fn show_down(&self, node: NodeId, ended: Option<LinkEpoch>, evidence: Evidence) {
         if ended.is_some() {
-            let labels = [("peer", node.to_string()), ("evidence", evidence.name().to_owned())];
+            let labels = [("peer", node.to_string()), ("evidence", evidence.as_ref().to_owned())];
             counter!("nsquorum_link_ended_total", &labels).increment(1);
         }
         let modified = self.peers.send_if_modified(|peers| {

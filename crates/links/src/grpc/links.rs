@@ -34,6 +34,8 @@ struct Dialled {
 }
 
 /// This node's links to other processes. Dropping it ends them.
+#[derive(derive_more::Debug)]
+#[debug("GrpcLinks")]
 pub struct GrpcLinks {
     core: Arc<Core>,
     started: AtomicBool,
@@ -140,12 +142,6 @@ impl GrpcLinks {
 impl Drop for GrpcLinks {
     fn drop(&mut self) {
         self.stop();
-    }
-}
-
-impl std::fmt::Debug for GrpcLinks {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("GrpcLinks").finish_non_exhaustive()
     }
 }
 

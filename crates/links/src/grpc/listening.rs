@@ -27,8 +27,9 @@ use crate::{Evidence, Rejection};
 /// Rest after a failed accept (no file descriptors left): without it the loop would spin.
 const ACCEPT_REST: Duration = Duration::from_millis(20);
 
-/// Why a connection was not let through.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Why a connection was not let through. Metrics show the names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case", const_into_str)]
 enum Refusal {
     /// The other end does not know the secret, or does not speak TLS.
     Unproven,
@@ -39,19 +40,6 @@ enum Refusal {
     Remote,
     /// It went away.
     Gone,
-}
-
-impl Refusal {
-    /// The name in metrics.
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Unproven => "unproven",
-            Self::TimedOut => "timed_out",
-            Self::Crowded => "crowded",
-            Self::Remote => "remote",
-            Self::Gone => "gone",
-        }
-    }
 }
 
 type Shaken = (u64, SocketAddr, Result<Severable, Refusal>);
@@ -154,7 +142,7 @@ async fn shake(core: &Core, socket: TcpStream, remote: SocketAddr) -> Result<Sev
 }
 
 fn refuse(remote: SocketAddr, refusal: Refusal) {
-    counter!("nsquorum_link_strangers_total", "why" => refusal.name()).increment(1);
+    counter!("nsquorum_link_strangers_total", "why" => refusal.into_str()).increment(1);
     match refusal {
         Refusal::Unproven => warn!(%remote, "refused a connection to the peer port: {}", Rejection::WrongSecret),
         Refusal::Remote => warn!(%remote, "refused a connection to the peer port: {}", Rejection::SecretRequired),

@@ -1,6 +1,5 @@
 //! The cluster's secret, from which follows the key of all its nodes.
 
-use std::fmt;
 use std::num::NonZeroU32;
 
 use ring::{hmac, pbkdf2};
@@ -17,7 +16,8 @@ const SALT: &[u8] = b"nsquorum peer key 1";
 pub(super) type KeySeed = [u8; 32];
 
 /// What all nodes of a cluster know and nobody else does.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("ClusterSecret")]
 pub struct ClusterSecret(KeySeed, Option<KeySeed>);
 
 /// The secret has fewer than 16 bytes.
@@ -65,12 +65,6 @@ impl ClusterSecret {
 
     pub(super) const fn key_seed(&self) -> &KeySeed {
         &self.0
-    }
-}
-
-impl fmt::Debug for ClusterSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ClusterSecret")
     }
 }
 

@@ -17,6 +17,8 @@ use crate::{
 
 /// One node's links in a [`MemoryMesh`](super::MemoryMesh). Every node of the mesh is its peer; [`Links::set_peers`]
 /// changes nothing.
+#[derive(derive_more::Debug)]
+#[debug("MemoryLinks({node})")]
 pub struct MemoryLinks {
     shared: Arc<Shared>,
     node: NodeId,
@@ -131,14 +133,6 @@ impl Links for MemoryLinks {
 
     fn adopt(&self, cluster: ClusterId) {
         self.shared.change(|mesh| mesh.adopt(self.node, self.process, cluster));
-    }
-}
-
-impl std::fmt::Debug for MemoryLinks {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MemoryLinks")
-            .field("node", &self.node)
-            .finish_non_exhaustive()
     }
 }
 

@@ -56,7 +56,8 @@ pub struct MeshOptions {
 }
 
 /// A network of nodes in this process. Clones are the same network.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("MemoryMesh")]
 pub struct MemoryMesh {
     shared: Arc<Shared>,
 }
@@ -261,11 +262,5 @@ impl Shared {
             Delivery::Down { node, epoch, evidence } => receivers.down(node, epoch, evidence),
         }
         true
-    }
-}
-
-impl std::fmt::Debug for MemoryMesh {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MemoryMesh").finish_non_exhaustive()
     }
 }

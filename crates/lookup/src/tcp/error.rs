@@ -1,25 +1,15 @@
 //! What a producer is told before its connection ends.
 
-use std::fmt;
-
 use nsquorum_protocol::redacted_name;
 
 /// Commands that name a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "UPPERCASE")]
 pub enum Verb {
     /// REGISTER
     Register,
     /// UNREGISTER
     Unregister,
-}
-
-impl fmt::Display for Verb {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Register => "REGISTER",
-            Self::Unregister => "UNREGISTER",
-        })
-    }
 }
 
 /// Why a connection ends. The texts are nsqlookupd's; those of the limits, which it does not have, are in its manner.

@@ -52,8 +52,8 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
         down_since: sources.table.down.get(&id).copied().filter(|_| state != NodeState::Up),
         draining: node.is_draining,
         leaving: node.is_leaving,
-        unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
-        health: node.health.verdict.name().to_owned(),
+        unfit_to_lead: node.unfit.map(|why| why.to_string()),
+        health: node.health.verdict.to_string(),
         must_stay: if sources.settings.forwards() {
             why_forwarding_node_must_stay(unforwarded_of(snapshot))
         } else if let Some(cause) = vitals.and_then(|vitals| vitals.start_failure.as_ref())

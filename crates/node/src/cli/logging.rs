@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal as _;
 
-use clap::ValueEnum;
+pub use nsquorum_frontend::LogLevel;
 use tracing::{Level, Metadata};
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -14,46 +14,19 @@ use super::log_lines::{GoLines, LogStyle};
 use crate::process::complaint;
 use crate::process::log_output::LogOutput;
 
-/// How much is logged. nsqd's names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogLevel {
-    /// Also broken connections, stalled moves, and the steps of elections.
-    Debug,
-    /// Starts, stops, and what changes.
-    Info,
-    /// What may need attention.
-    Warn,
-    /// What needs it.
-    Error,
-    /// As error: nsqd's name for what ends the process.
-    Fatal,
-}
-
-impl From<LogLevel> for nsquorum_frontend::LogLevel {
-    fn from(level: LogLevel) -> Self {
-        match level {
-            LogLevel::Debug => Self::Debug,
-            LogLevel::Info => Self::Info,
-            LogLevel::Warn => Self::Warn,
-            LogLevel::Error => Self::Error,
-            LogLevel::Fatal => Self::Fatal,
-        }
-    }
-}
-
 /// What is logged, while the process runs.
 pub struct LogFilter(Box<dyn Fn(EnvFilter) + Send + Sync>);
 
 impl LogFilter {
     /// From now on this much is logged.
-    pub(crate) fn set(&self, level: nsquorum_frontend::LogLevel) {
+    pub(crate) fn set(&self, level: LogLevel) {
         (self.0)(filter(level));
     }
 }
 
 /// Starts logging. The variable `NSQUORUM_LOG` (in the form of `tracing`'s filters) goes before the flag.
 pub fn start(level: LogLevel, style: &LogStyle) -> LogFilter {
-    let filter = EnvFilter::try_from_env("NSQUORUM_LOG").unwrap_or_else(|_| filter(level.into()));
+    let filter = EnvFilter::try_from_env("NSQUORUM_LOG").unwrap_or_else(|_| filter(level));
     let (filter, handle) = reload::Layer::new(filter);
     let registry = tracing_subscriber::registry()
         .with(filter)
@@ -86,8 +59,7 @@ fn may_be_logged(line: &Metadata<'_>) -> bool {
     *line.level() <= Level::INFO || line.target().starts_with("nsquorum")
 }
 
-fn filter(level: nsquorum_frontend::LogLevel) -> EnvFilter {
-    use nsquorum_frontend::LogLevel;
+fn filter(level: LogLevel) -> EnvFilter {
     EnvFilter::new(match level {
         LogLevel::Debug => "debug",
         // What the Raft library logs is about its inside: a warning for every request that a frozen node does not

@@ -22,7 +22,7 @@ pub(super) fn effective(
     let others = derived(args, description).into_iter().chain(without_meaning());
     let fixed = declared.chain(others.map(|(name, value)| (name.to_owned(), value)));
     let set_log_level = move |level| filter.set(level);
-    EffectiveSettings::new(fixed, args.log_level.into(), set_log_level, lookupd_addresses)
+    EffectiveSettings::new(fixed, args.log_level, set_log_level, lookupd_addresses)
 }
 
 fn shown(setting: &config::Setting, texts: Vec<String>) -> Setting {

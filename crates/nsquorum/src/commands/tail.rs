@@ -170,24 +170,10 @@ fn as_json(delivered: &nsquorum_client::Message) -> anyhow::Result<Vec<u8>> {
     let message = Message {
         id,
         timestamp: Timestamp(delivered.timestamp_ns.try_into().unwrap_or_default()),
-        dedup_key: None,
-        order_key: None,
-        headers: Default::default(),
-        state: None,
-        outcome: None,
         attempts: Some(delivered.attempts),
-        death: None,
-        parked: None,
-        due: None,
-        failure: None,
-        withdrawn: false,
-        given_up: None,
-        waits_for: None,
-        behind: None,
-        holder: None,
-        key_released: false,
         size: delivered.body.len() as u64,
         body: delivered.body.to_vec(),
+        ..Message::default()
     };
     Ok(json_line(&message)?.into_bytes())
 }

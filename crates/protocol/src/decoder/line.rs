@@ -48,14 +48,14 @@ pub(crate) fn parse_line(
     let parsed = Verb::parse(word);
     if context.tls_missing && parsed != Some(Verb::Identify) {
         let text = [b"cannot ".as_slice(), word, b" in current state (TLS required)"].concat();
-        let verb = parsed.map_or("…", Verb::as_str);
+        let verb = parsed.as_ref().map_or("…", Verb::into_str);
         return Err(invalid(text).redacted_as(&format!("cannot {verb} in current state (TLS required)")));
     }
     let Some(verb) = parsed else {
         return Err(ProtocolError::echoing(ErrorCode::Invalid, "invalid command ", word));
     };
     if !verb.allowed_in(context.state) {
-        return Err(invalid(format!("cannot {} in current state", verb.as_str())));
+        return Err(invalid(format!("cannot {} in current state", verb.into_str())));
     }
 
     let limits = context.limits;
@@ -123,7 +123,7 @@ fn insufficient(verb: Verb) -> ProtocolError {
         Verb::Fin | Verb::Req | Verb::Touch => "params",
         _ => "parameters",
     };
-    invalid(format!("{} insufficient number of {noun}", verb.as_str()))
+    invalid(format!("{} insufficient number of {noun}", verb.into_str()))
 }
 
 /// What an error may quote of a topic argument. Clients log errors, and headers are as private as bodies, also if
@@ -150,14 +150,14 @@ fn target(
     let keys = keys.and_then(|keys| if verb == Verb::Mpub { keys.for_many() } else { Ok(keys) });
     let keys = keys.map_err(|why| {
         ProtocolError::bad_name(ErrorCode::BadTopic, before_headers(argument), |name| {
-            format!("{} topic name {name} is not valid: {why}", verb.as_str())
+            format!("{} topic name {name} is not valid: {why}", verb.into_str())
         })
     })?;
     match surplus {
         None => Ok(Target { topic, keys }),
         Some(_) => Err(invalid(format!(
             "{} invalid number of parameters: write a space in a key as %20",
-            verb.as_str()
+            verb.into_str()
         ))),
     }
 }
@@ -177,7 +177,7 @@ fn bad_topic(verb: Verb, name: &[u8]) -> ProtocolError {
     // nsqd says its code twice for MPUB.
     let prefix = if verb == Verb::Mpub { "E_BAD_TOPIC " } else { "" };
     ProtocolError::bad_name(ErrorCode::BadTopic, before_headers(name), |name| {
-        format!("{prefix}{} topic name {name} is not valid", verb.as_str())
+        format!("{prefix}{} topic name {name} is not valid", verb.into_str())
     })
 }
 

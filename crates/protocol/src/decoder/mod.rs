@@ -254,10 +254,10 @@ impl Decoder {
 impl Head {
     const fn verb(&self) -> &'static str {
         match self {
-            Self::Identify => Verb::Identify.as_str(),
-            Self::Auth => Verb::Auth.as_str(),
-            Self::Pub { .. } => Verb::Pub.as_str(),
-            Self::Dpub { .. } => Verb::Dpub.as_str(),
+            Self::Identify => Verb::Identify.into_str(),
+            Self::Auth => Verb::Auth.into_str(),
+            Self::Pub { .. } => Verb::Pub.into_str(),
+            Self::Dpub { .. } => Verb::Dpub.into_str(),
         }
     }
 

@@ -1,7 +1,5 @@
 //! What does not hold in a stopped node's directory, and where.
 
-use std::fmt;
-
 use nsquorum_ids::{GroupId, LogIndex};
 
 use crate::log::CheckpointSlot;
@@ -10,9 +8,10 @@ use crate::log::CheckpointSlot;
 const FINDINGS_LISTED_MAX: usize = 100;
 
 /// Where something was found.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Place {
     /// A byte of a file.
+    #[display("{file} at byte {offset}")]
     File {
         /// Path within the data directory.
         file: String,
@@ -20,8 +19,10 @@ pub enum Place {
         offset: u64,
     },
     /// A group as a whole.
+    #[display("group {_0}")]
     Group(GroupId),
     /// An entry of a group's log.
+    #[display("group {group}, entry {index}")]
     Entry {
         /// The group.
         group: GroupId,
@@ -29,8 +30,10 @@ pub enum Place {
         index: LogIndex,
     },
     /// Entries that were purged from a group's log, although its state still needs them.
+    #[display("group {_0}, purged entries")]
     PurgedEntries(GroupId),
     /// A checkpoint of a group.
+    #[display("group {group}, {slot} checkpoint")]
     Checkpoint {
         /// The group.
         group: GroupId,
@@ -38,35 +41,18 @@ pub enum Place {
         slot: CheckpointSlot,
     },
     /// The database as a whole.
+    #[display("database")]
     Database,
 }
 
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File { file, offset } => write!(f, "{file} at byte {offset}"),
-            Self::Group(group) => write!(f, "group {group}"),
-            Self::Entry { group, index } => write!(f, "group {group}, entry {index}"),
-            Self::PurgedEntries(group) => write!(f, "group {group}, purged entries"),
-            Self::Checkpoint { group, slot } => write!(f, "group {group}, {slot} checkpoint"),
-            Self::Database => write!(f, "database"),
-        }
-    }
-}
-
 /// Something found at a place.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{place}: {what}")]
 pub struct Finding {
     /// Where.
     pub place: Place,
     /// What does not hold there, in words for an operator.
     pub what: String,
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.place, self.what)
-    }
 }
 
 /// Findings of one group. The first 100 are listed, the others counted.

@@ -36,7 +36,7 @@ pub struct StoppedNode {
 }
 
 /// How much was read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct FileCounts {
     /// Write-ahead logs.
     pub logs: u64,

@@ -1,7 +1,6 @@
 //! Which of its files the database still needs.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -12,11 +11,15 @@ use crate::inspect::Manifest;
 pub(super) const CURRENT: &str = "CURRENT";
 
 /// A file of the database that holds data, with its number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub(crate) enum DatabaseFile {
+    #[display("MANIFEST-{_0:06}")]
     Manifest(u64),
+    #[display("{_0:06}.log")]
     Log(u64),
+    #[display("{_0:06}.sst")]
     Table(u64),
+    #[display("{_0:06}.blob")]
     Blob(u64),
 }
 
@@ -43,17 +46,6 @@ impl DatabaseFile {
     pub(crate) const fn number(self) -> u64 {
         match self {
             Self::Manifest(number) | Self::Log(number) | Self::Table(number) | Self::Blob(number) => number,
-        }
-    }
-}
-
-impl fmt::Display for DatabaseFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Manifest(number) => write!(f, "MANIFEST-{number:06}"),
-            Self::Log(number) => write!(f, "{number:06}.log"),
-            Self::Table(number) => write!(f, "{number:06}.sst"),
-            Self::Blob(number) => write!(f, "{number:06}.blob"),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! The small values of a group's log.
 
-use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,7 +17,7 @@ use crate::log_id::LogId;
 pub type Completion = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
 
 /// Raft's vote: the highest term seen, for whom, and whether that node is known to have won.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize)]
 pub struct Vote {
     /// The term.
     pub term: Term,
@@ -73,7 +72,8 @@ pub struct LogState {
 }
 
 /// The places for a group's checkpoints.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum CheckpointSlot {
     /// The last one taken: where a restart begins.
     Newest,
@@ -82,18 +82,8 @@ pub enum CheckpointSlot {
     /// A later purge point: stays until every floor has passed it.
     Candidate,
     /// One of eight more candidates, from 0, in no order. Only a topic that keeps its log has them.
+    #[display("candidate {}", _0 + 2)]
     Further(u8),
-}
-
-impl fmt::Display for CheckpointSlot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Newest => f.write_str("newest"),
-            Self::Purge => f.write_str("purge"),
-            Self::Candidate => f.write_str("candidate"),
-            Self::Further(number) => write!(f, "candidate {}", number + 2),
-        }
-    }
 }
 
 impl CheckpointSlot {

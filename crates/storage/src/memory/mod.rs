@@ -77,20 +77,13 @@ struct Group {
     data: GroupData,
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Waiting({group}, {change:?})")]
 struct Waiting {
     group: GroupId,
     change: Change,
     bytes: u64,
     done: Option<Completion>,
-}
-
-impl std::fmt::Debug for Waiting {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Waiting")
-            .field("group", &self.group)
-            .field("change", &self.change)
-            .finish_non_exhaustive()
-    }
 }
 
 #[derive(Debug)]

@@ -9,18 +9,11 @@ use crate::error::StorageError;
 use crate::log::Completion;
 
 /// A group's log in a [`crate::RocksStore`].
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("RocksLog({})", group.id)]
 pub struct RocksLog {
     pub(super) store: Arc<OpenStore>,
     pub(super) group: Arc<Group>,
-}
-
-impl std::fmt::Debug for RocksLog {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RocksLog")
-            .field("group", &self.group.id)
-            .finish_non_exhaustive()
-    }
 }
 
 /// What a call changes, for memory already done, and how many bytes that puts on the way to the disk.

@@ -29,17 +29,10 @@ use crate::options::StoreOptions;
 
 /// A node's store in a directory. A clone refers to the same store; when the last one and all its logs are gone it
 /// closes itself, but only [`NodeStore::close`] says whether that went well.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("RocksStore({:?})", store.path)]
 pub struct RocksStore {
     store: Arc<OpenStore>,
-}
-
-impl std::fmt::Debug for RocksStore {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RocksStore")
-            .field("directory", &self.store.path)
-            .finish_non_exhaustive()
-    }
 }
 
 impl RocksStore {

@@ -144,16 +144,6 @@ impl BatchBuilder {
         self.rows.len() as u32
     }
 
-    /// How many events were added.
-    pub const fn event_count(&self) -> u32 {
-        self.event_count
-    }
-
-    /// Whether `DeleteTopic` was added; nothing may follow it.
-    pub const fn closes_topic(&self) -> bool {
-        self.closes_topic
-    }
-
     /// Encodes the batch for one place in the log: the room (zero bytes), then the payload.
     ///
     /// # Panics

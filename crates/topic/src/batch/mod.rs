@@ -149,7 +149,7 @@ pub use header::BatchHeader;
 pub use leader_start::LeaderStart;
 pub use lease_change::LeaseChange;
 pub use retained_message::RetainedMessage;
-pub use view::{BatchView, Events, MessageView, Messages};
+pub use view::{BatchView, MessageView};
 
 /// Bytes of the batch header.
 pub const BATCH_HEADER_BYTES: usize = 56;

@@ -54,22 +54,13 @@ impl MessageView {
 
 impl From<MessageView> for RetainedMessage {
     fn from(message: MessageView) -> Self {
-        let MessageView {
-            seq,
-            body,
-            crc32c,
-            published_at,
-            keys,
-            defer_ms,
-            ..
-        } = message;
         Self {
-            seq,
-            body,
-            crc32c,
-            published_at,
-            keys,
-            defer_ms,
+            seq: message.seq,
+            body: message.body,
+            crc32c: message.crc32c,
+            published_at: message.published_at,
+            keys: message.keys,
+            defer_ms: message.defer_ms,
         }
     }
 }
@@ -77,21 +68,13 @@ impl From<MessageView> for RetainedMessage {
 impl From<RetainedMessage> for MessageView {
     /// The session has had its effect when the message was published.
     fn from(message: RetainedMessage) -> Self {
-        let RetainedMessage {
-            seq,
-            body,
-            crc32c,
-            published_at,
-            keys,
-            defer_ms,
-        } = message;
         Self {
-            seq,
-            body,
-            crc32c,
-            defer_ms,
-            published_at,
-            keys,
+            seq: message.seq,
+            body: message.body,
+            crc32c: message.crc32c,
+            published_at: message.published_at,
+            keys: message.keys,
+            defer_ms: message.defer_ms,
             origin: None,
         }
     }
@@ -209,23 +192,15 @@ impl BatchView {
         &self.payload
     }
 
-    /// How many events it holds.
-    pub const fn event_count(&self) -> u32 {
-        self.layout.event_count
-    }
-
     /// Bytes of all bodies together.
     pub const fn body_bytes(&self) -> u32 {
         self.layout.body_bytes
     }
 
     /// The events, in the order in which they are applied.
-    pub fn events(&self) -> Events<'_> {
-        Events {
-            payload: &self.payload,
-            reader: Reader::new(self.event_section()),
-            left: self.layout.event_count,
-        }
+    pub fn events(&self) -> impl ExactSizeIterator<Item = Event> {
+        let mut reader = Reader::new(self.event_section());
+        (0..self.layout.event_count).map(move |_| Event::read(&mut reader, &self.payload).expect(CHECKED))
     }
 
     /// Unfinished messages of earlier batches that this one has again. Bodies are slices, not copies.
@@ -242,8 +217,8 @@ impl BatchView {
     }
 
     /// The messages, in the order of their numbers. Bodies are slices, not copies.
-    pub const fn messages(&self) -> Messages<'_> {
-        Messages { view: self, at: 0 }
+    pub fn messages(&self) -> impl ExactSizeIterator<Item = MessageView> {
+        (0..self.layout.header.count).map(|i| self.message(i).expect(CHECKED))
     }
 
     /// The message at position `i`, counted from 0.
@@ -282,17 +257,28 @@ impl BatchView {
 
     /// The publishes that came through a session, in order, once each.
     pub fn origins(&self) -> impl Iterator<Item = Origin> + '_ {
-        let at = if self.has_origins() {
-            0
-        } else {
+        let count = if self.has_origins() {
             self.layout.header.count
+        } else {
+            0
         };
-        Origins {
-            view: self,
-            at,
-            block: 0,
-            origin: None,
-        }
+        // Messages of one publish share a block unless they have keys.
+        let (mut last_block, mut last_origin) = (0, None);
+        (0..count).filter_map(move |i| {
+            let block = self.row(i).extension;
+            if std::mem::replace(&mut last_block, block) == block {
+                return None;
+            }
+            let origin = if block == 0 {
+                None
+            } else {
+                self.fields(block).expect(CHECKED).origin
+            };
+            if std::mem::replace(&mut last_origin, origin) == origin {
+                return None;
+            }
+            origin
+        })
     }
 
     /// The highest timestamp of its messages.
@@ -309,79 +295,3 @@ impl BatchView {
             .filter(|(_, delay_ms)| *delay_ms > 0)
     }
 }
-
-/// Iterator over the publishes of a batch that came through a session.
-struct Origins<'a> {
-    view: &'a BatchView,
-    at: u32,
-    /// The block of the message before, and its origin. Messages of one publish share a block unless they have keys.
-    block: u32,
-    origin: Option<Origin>,
-}
-
-impl Iterator for Origins<'_> {
-    type Item = Origin;
-
-    fn next(&mut self) -> Option<Origin> {
-        while self.at < self.view.layout.header.count {
-            let block = self.view.row(self.at).extension;
-            self.at += 1;
-            if std::mem::replace(&mut self.block, block) != block {
-                let origin = (block != 0)
-                    .then(|| self.view.fields(block).expect(CHECKED).origin)
-                    .flatten();
-                if std::mem::replace(&mut self.origin, origin) != origin && origin.is_some() {
-                    return origin;
-                }
-            }
-        }
-        None
-    }
-}
-
-/// Iterator over the events of a batch.
-#[derive(Clone, Debug)]
-pub struct Events<'a> {
-    payload: &'a Bytes,
-    reader: Reader<'a>,
-    left: u32,
-}
-
-impl Iterator for Events<'_> {
-    type Item = Event;
-
-    fn next(&mut self) -> Option<Event> {
-        self.left = self.left.checked_sub(1)?;
-        Some(Event::read(&mut self.reader, self.payload).expect(CHECKED))
-    }
-
-    fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.left as usize, Some(self.left as usize))
-    }
-}
-
-impl ExactSizeIterator for Events<'_> {}
-
-/// Iterator over the messages of a batch.
-#[derive(Clone, Debug)]
-pub struct Messages<'a> {
-    view: &'a BatchView,
-    at: u32,
-}
-
-impl Iterator for Messages<'_> {
-    type Item = MessageView;
-
-    fn next(&mut self) -> Option<MessageView> {
-        let message = self.view.message(self.at)?;
-        self.at += 1;
-        Some(message)
-    }
-
-    fn size_hint(&self) -> (usize, Option<usize>) {
-        let left = (self.view.layout.header.count - self.at) as usize;
-        (left, Some(left))
-    }
-}
-
-impl ExactSizeIterator for Messages<'_> {}

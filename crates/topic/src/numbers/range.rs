@@ -1,13 +1,12 @@
 //! Inclusive ranges of message numbers.
 
-use std::fmt;
-
 use crate::Seq;
 
 /// The numbers from `first` to `last`, both included; never empty.
 ///
 /// Inclusive, because consumers finish messages, not gaps between them: a single FIN is `first == last`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{first}..={last}")]
 pub struct SeqRange {
     first: Seq,
     last: Seq,
@@ -48,11 +47,5 @@ impl SeqRange {
     /// Whether the range holds `seq`.
     pub fn contains(self, seq: Seq) -> bool {
         self.first <= seq && seq <= self.last
-    }
-}
-
-impl fmt::Display for SeqRange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}..={}", self.first, self.last)
     }
 }

@@ -64,7 +64,8 @@ impl fmt::Display for RetrySchedule {
 }
 
 /// The most deliveries in a second, a minute or an hour.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{count}/{}", UNITS[*unit].0)]
 pub struct Rate {
     count: u32,
     /// An index of [`UNITS`].
@@ -83,12 +84,6 @@ impl Rate {
     /// The time from one delivery to the next.
     pub fn interval_ns(self) -> u64 {
         (u64::from(UNITS[self.unit].1) * 1_000_000_000).div_ceil(self.count.into())
-    }
-}
-
-impl fmt::Display for Rate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.count, UNITS[self.unit].0)
     }
 }
 

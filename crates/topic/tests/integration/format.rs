@@ -164,7 +164,6 @@ fn the_format_of_messages_that_are_written_again_is_pinned() {
 
 /// Calls everything that a parsed batch offers.
 fn walk(view: &BatchView) {
-    assert_eq!(view.events().count(), view.event_count() as usize);
     assert_eq!(view.messages().count(), view.header().count as usize);
     for message in view.messages() {
         let _ = message.is_intact();
@@ -768,9 +767,6 @@ fn deleting_the_topic_is_flagged_and_stands_alone() {
         BatchView::parse(Bytes::from(unflagged)).err(),
         Some(FormatError::Value { what: "batch flags" })
     );
-    let mut builder = BatchBuilder::with_header_room(0);
-    builder.push_event(&Event::DeleteTopic);
-    assert!(builder.closes_topic());
 }
 
 /// Found by fuzzing: the encoding is canonical and consistent, and what is counted stands at the end of its type.

@@ -11,7 +11,7 @@ use crate::consuming::subscription::SubscriptionId;
 
 /// A publish costs something only for those channels whose consumers wait for messages. Thousands of others may be
 /// idle.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(in crate::topic_leader) struct Channels {
     /// In boxes, because a map has room for 11 values from the first on, and most topics have few channels.
     channels: BTreeMap<ChannelIncarnation, Box<ServedChannel>>,
@@ -37,14 +37,7 @@ struct LastReader {
 impl Channels {
     /// Those of the state, without consumers.
     pub(in crate::topic_leader) fn new(state: &TopicState) -> Self {
-        let mut channels = Self {
-            channels: BTreeMap::new(),
-            of_consumers: BTreeMap::new(),
-            awake: BTreeSet::new(),
-            alarms: Schedule::default(),
-            overflows: Schedule::default(),
-            last_reader: LastReader::default(),
-        };
+        let mut channels = Self::default();
         for channel in state.channels() {
             channels.add(channel, state);
         }

@@ -9,7 +9,7 @@ use nsquorum_topic::{
     Channel, FURTHER_KINDS, FailureKinds, NO_REASON, RequeueCause, Seq, SeqSet, TopicState, has_number,
 };
 
-use super::search::{state_of, state_through};
+use super::search::{shows_state, state_of};
 use super::step::Leader;
 use crate::administration::refusals::no_channel;
 
@@ -150,8 +150,13 @@ pub(super) fn groups(asked: &Grouping, leader: &Leader<'_>) -> Result<Groups, Er
     let state = &leader.topic.state;
     let named = state.channel_by_name(&asked.channel).ok_or_else(no_channel)?;
     let channel = leader.source_of(&asked.channel).ok_or_else(no_channel)?;
-    let Some(wanted_state) = state_through(named, asked.state) else {
+    if !shows_state(named, asked.state) {
         return Ok(Groups::default());
+    }
+    let wanted_state = if named.as_view().is_some() {
+        Some(StateFilter::Dead)
+    } else {
+        asked.state
     };
     let failed = Failed::of(channel, state);
     let mut chosen = in_state(failed.all(), wanted_state, channel, leader);

@@ -32,7 +32,7 @@ const FETCH_MAX: usize = 4096;
 /// A read fails once if its message was purged or written again meanwhile. The next one is asked for by the new state.
 pub(super) const FAILURES_MAX: u32 = 2;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Search {
     channel: Option<ChannelIncarnation>,
     state: Option<StateFilter>,
@@ -62,10 +62,13 @@ impl Search {
         let named = |name| state.channel_by_name(name).ok_or_else(no_channel);
         let channel = peek.channel.as_ref().map(named).transpose()?;
         let dead = channel.and_then(Channel::as_view);
-        let wanted_state = channel.map_or(Some(peek.state), |channel| state_through(channel, peek.state));
         let mut search = Self {
             channel: dead.map(|dead| dead.source()).or(channel.map(Channel::incarnation)),
-            state: wanted_state.unwrap_or(Some(StateFilter::Dead)),
+            state: if dead.is_some() {
+                Some(StateFilter::Dead)
+            } else {
+                peek.state
+            },
             finds_given_up: peek.finds_given_up,
             key: peek.dedup_key.clone(),
             is_exact: peek.id.is_some() || peek.dedup_key.is_some(),
@@ -78,7 +81,7 @@ impl Search {
             Position::Id(id) => search.from = ids.seq_from(id.0),
             Position::Time(time) => search.since = Some(LogTime::new(time.0)),
         }
-        if wanted_state.is_none() {
+        if channel.is_some_and(|channel| !shows_state(channel, peek.state)) {
             search.end = Seq::default();
         }
         if let Some(id) = peek.id {
@@ -98,20 +101,9 @@ impl Search {
 
     fn all(state: &TopicState) -> Self {
         Self {
-            channel: None,
-            state: None,
-            finds_given_up: false,
-            among: None,
-            key: None,
-            is_exact: false,
-            from: Seq::default(),
             end: state.next_seq(),
-            since: None,
             left: 1,
-            first: None,
-            messages: Vec::new(),
-            bytes: 0,
-            failures: (0, String::new()),
+            ..Self::default()
         }
     }
 
@@ -330,14 +322,9 @@ fn text_bytes_max(message: &Message) -> usize {
     660 + 6 * message.headers.len() + message.body.len() * 4 / 3 + texts.map(|text| 6 * text.len()).sum::<usize>()
 }
 
-/// The state in which messages are wanted through a channel, or `None` if it shows no such. The right to a view does
-/// not cover the healthy messages of its channel.
-pub(super) fn state_through(named: &Channel, asked: Option<StateFilter>) -> Option<Option<StateFilter>> {
-    match asked {
-        _ if named.as_view().is_none() => Some(asked),
-        None | Some(StateFilter::Any | StateFilter::Dead) => Some(Some(StateFilter::Dead)),
-        Some(_) => None,
-    }
+/// Whether a channel shows messages of that state. The right to a view does not cover its channel's healthy messages.
+pub(super) fn shows_state(named: &Channel, asked: Option<StateFilter>) -> bool {
+    named.as_view().is_none() || matches!(asked, None | Some(StateFilter::Any | StateFilter::Dead))
 }
 
 pub(super) fn state_of(

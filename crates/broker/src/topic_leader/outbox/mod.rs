@@ -42,7 +42,7 @@ struct Confirmed {
     newest: MessageMark,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Outbox {
     /// Every message below it is finished or dead, or on its way there.
     cursor: Seq,
@@ -67,17 +67,8 @@ pub(super) struct Outbox {
 impl Outbox {
     pub(super) fn new() -> Self {
         Self {
-            cursor: Seq::default(),
             must_rewind: true,
-            waiting: None,
-            reading: None,
-            confirmed: None,
-            shared_run: None,
-            preparing: None,
-            failing: None,
-            copy_log: CopyLog::default(),
-            figures: None,
-            posted_for: None,
+            ..Self::default()
         }
     }
 

@@ -22,7 +22,8 @@ const PART_BYTES_MAX: usize = 2 * READ_BYTES_MAX;
 
 /// Bytes of bodies after which a fetch takes nothing more along.
 const ALONG_BYTES_MAX: usize = READ_BYTES_MAX;
-/// The same where each key has a share: about the largest entry, so that all its keys get theirs.
+/// Bytes of bodies that a fetch takes along where each key has a share. It is about the largest entry, so that all keys
+/// of an entry get their share.
 const SHARED_BYTES_MAX: usize = 5 << 20;
 
 /// A fetch has read its bytes after so many parts.

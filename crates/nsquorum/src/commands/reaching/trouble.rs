@@ -11,7 +11,7 @@ use serde::Deserialize;
 const FOREIGN_CHARS_MAX: usize = 200;
 
 /// Why one request has failed.
-#[derive(Debug)]
+#[derive(Debug, derive_more::Display)]
 pub(crate) enum Trouble {
     /// Nothing was sent.
     Connect(String),
@@ -21,15 +21,6 @@ pub(crate) enum Trouble {
     Lost(String),
     /// The answer is no success.
     Refused(Refusal),
-}
-
-impl fmt::Display for Trouble {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Connect(why) | Self::Tls(why) | Self::Lost(why) => f.write_str(why),
-            Self::Refused(refusal) => refusal.fmt(f),
-        }
-    }
 }
 
 impl std::error::Error for Trouble {}
