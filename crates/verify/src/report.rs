@@ -9,10 +9,9 @@ use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
 use nsquorum_storage::inspect::{FileCounts, Finding, Place, RowRun, StoredGroup};
 use nsquorum_storage::{CheckpointSlot, EntryKind, Identity, LogId, Vote};
 use nsquorum_topic::{Attempts, ChannelIncarnation, Digest, LogTime, MedianTime, Seq, TopicState};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::replay::Replayed;
-use crate::report_json::{as_optional_text, as_text};
 
 /// The outcome in one word; the command's exit status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -368,4 +367,12 @@ impl fmt::Display for Report {
             Outcome::Damaged => write!(f, "damaged: {} findings", self.findings.len()),
         }
     }
+}
+
+fn as_text<S: Serializer>(value: &impl fmt::Display, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(value)
+}
+
+fn as_optional_text<S: Serializer>(value: &Option<impl fmt::Display>, serializer: S) -> Result<S::Ok, S::Error> {
+    value.as_ref().map(ToString::to_string).serialize(serializer)
 }

@@ -3,10 +3,8 @@
 //! A report may list millions of messages, so these are plain structs. A tree of JSON values would need a hundred times
 //! their size.
 
-use std::fmt::Display;
-
 use nsquorum_storage::inspect::{FileCounts, Finding, Place};
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
 use crate::report::{GroupReport, Outcome, Report};
 
@@ -97,12 +95,4 @@ impl<'a> FindingJson<'a> {
             what: &finding.what,
         }
     }
-}
-
-pub(crate) fn as_text<S: Serializer>(value: &impl Display, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(value)
-}
-
-pub(crate) fn as_optional_text<S: Serializer>(value: &Option<impl Display>, serializer: S) -> Result<S::Ok, S::Error> {
-    value.as_ref().map(ToString::to_string).serialize(serializer)
 }

@@ -6,7 +6,6 @@ use super::latency::LatencySummary;
 use crate::consuming::client_description::ClientDescription;
 use crate::consuming::nearness::{DeliveriesByNearness, Nearness};
 use crate::consuming::subscription::SubscriptionId;
-pub use crate::wire::KeyCounts;
 
 /// One consumer of a channel.
 #[derive(Clone, Debug, Default)]
@@ -62,6 +61,23 @@ pub struct ChannelStats {
     pub clients: Vec<SubscriptionStats>,
     /// From publish to FIN; `None` if it is not measured.
     pub latency: Option<LatencySummary>,
+}
+
+/// What the keys of publishes came to, since the topic's leader leads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyCounts {
+    /// Messages that were not stored again.
+    pub duplicates: u64,
+    /// Those of them whose bodies differed, under `dedup_conflict=ignore`.
+    pub ignored_conflicts: u64,
+    /// Messages that were stored without a key, under `missing_key=accept`.
+    pub without_key: u64,
+    /// Messages that were stored with a key that `xml:` took from an ambiguous or malformed body.
+    pub doubtful: u64,
+    /// Messages whose declared encoding disagrees with their bytes, and which are not doubtful for that.
+    pub mislabelled: u64,
+    /// Messages whose `einvoice` key has a seller's identifier that another seller may have too.
+    pub weak_sellers: u64,
 }
 
 /// One topic.

@@ -38,7 +38,6 @@ use nsquorum_links::Class;
 use nsquorum_topic::{ChannelIncarnation, NewMessage, Seq};
 use thiserror::Error;
 
-pub use self::messages::KeyCounts;
 use crate::administration::operation::{Operation, OperationResult};
 use crate::consuming::leases::{Delivery, DeliveryToken, LeaseEvent};
 use crate::consuming::subscription::{SubscribeError, SubscriptionId, SubscriptionOptions};

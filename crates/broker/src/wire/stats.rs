@@ -8,7 +8,7 @@ use super::parts::{channel_name, client_from_wire, client_to_wire, nearness_from
 use crate::consuming::nearness::DeliveriesByNearness;
 use crate::consuming::subscription::SubscriptionId;
 use crate::statistics::latency::{LatencyPercentile, LatencySummary, Quantile};
-use crate::statistics::stats::{ChannelStats, SubscriptionStats, TopicStats};
+use crate::statistics::stats::{ChannelStats, KeyCounts, SubscriptionStats, TopicStats};
 
 pub(super) fn stats_to_wire(stats: &TopicStats) -> messages::TopicStats {
     messages::TopicStats {
@@ -19,7 +19,14 @@ pub(super) fn stats_to_wire(stats: &TopicStats) -> messages::TopicStats {
         paused: stats.paused,
         channels: stats.channels.iter().map(channel_to_wire).collect(),
         latency: stats.latency.as_ref().map(latency_to_wire),
-        keys: stats.keys,
+        keys: stats.keys.map(|keys| messages::KeyCounts {
+            duplicates: keys.duplicates,
+            ignored_conflicts: keys.ignored_conflicts,
+            without_key: keys.without_key,
+            doubtful: keys.doubtful,
+            mislabelled: keys.mislabelled,
+            weak_sellers: keys.weak_sellers,
+        }),
     }
 }
 
@@ -35,7 +42,14 @@ pub(super) fn stats_from_wire(stats: messages::TopicStats) -> Result<TopicStats,
         paused: stats.paused,
         channels: channels.collect::<Result<_, _>>()?,
         latency: stats.latency.map(latency_from_wire).transpose()?,
-        keys: stats.keys,
+        keys: stats.keys.map(|keys| KeyCounts {
+            duplicates: keys.duplicates,
+            ignored_conflicts: keys.ignored_conflicts,
+            without_key: keys.without_key,
+            doubtful: keys.doubtful,
+            mislabelled: keys.mislabelled,
+            weak_sellers: keys.weak_sellers,
+        }),
     })
 }
 

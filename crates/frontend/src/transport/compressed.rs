@@ -9,7 +9,7 @@ use nsquorum_protocol::Compression;
 use nsquorum_protocol::compression::{Compressor, Decoded, Decompressor};
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 
-use super::Carrier;
+use super::carrier::Carrier;
 
 /// What is compressed in one step: a snappy chunk at its largest.
 const PIECE_BYTES_MAX: usize = 64 * 1024;

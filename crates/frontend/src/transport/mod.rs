@@ -3,6 +3,7 @@
 //! The common case, a socket without anything, is one branch away from it. A layer is put on between two bytes: what
 //! the client had already sent behind the last command before it belongs to the layer, and goes there first.
 
+mod carrier;
 mod compressed;
 mod rewound;
 
@@ -15,15 +16,11 @@ use nsquorum_http::Socket;
 use nsquorum_protocol::Compression;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
-use tokio_rustls::server::TlsStream;
-use tokio_util::either::Either;
 
 use crate::tls::{ServerTls, TlsSession};
+use carrier::Carrier;
 use compressed::Compressed;
 use rewound::Rewound;
-
-/// What lies under the compression: a socket, or TLS on it.
-type Carrier = Either<Socket, Box<TlsStream<Rewound>>>;
 
 /// What a connection reads from and writes to.
 #[derive(Debug)]

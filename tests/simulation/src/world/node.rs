@@ -195,11 +195,10 @@ fn on_loss(is_expected: bool, is_told: Arc<AtomicBool>) -> impl Fn(NodeId, Group
 impl RunningNode {
     pub(crate) fn start(start: Start<'_>) -> Self {
         let runtime = PausedRuntime::new();
-        let handle = runtime.handle().clone();
         let entered = runtime.handle().enter();
         let clock = Arc::new(TokioClock::new(start.wall));
         let spawn = NodeSpawn {
-            runtime: handle.clone(),
+            runtime: runtime.handle().clone(),
             dice: start.dice,
             read_delay: start.read_delay,
             activity: start.store.disk_activity(),
@@ -213,7 +212,7 @@ impl RunningNode {
         });
         let node_links = Arc::new(NodeLinks {
             links: Arc::clone(&links),
-            runtime: handle,
+            runtime: runtime.handle().clone(),
             meter: start.meter,
         });
         let shared = Arc::clone(&node_links) as Arc<dyn Links>;
