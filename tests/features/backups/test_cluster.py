@@ -3,6 +3,7 @@
 import concurrent.futures
 import json
 import re
+import secrets
 import shutil
 import subprocess
 import threading
@@ -270,10 +271,13 @@ class Cluster(VaultTest):
             status, body = call(self.address(0), "POST", f"/pub?topic={topic}", "early")
             return status, b"RESTORING" in body
 
+        def status(node):
+            return f"status --json --server {self.address(node)}"
+
         self.start_member(0, "--audit-topic audit")
         until(lambda: not self.nsquorum(f"ready --http-address {self.address(0)}", code=None).returncode, "ready")
         self.assertEqual([answer("orders"), answer("new")], [(503, True)] * 2)
-        self.assertIn("restoring", [problem["code"] for problem in self.status()["problems"]])
+        self.assertIn("restoring", [problem["code"] for problem in self.status()["details"]])
         self.assertEqual(call(self.address(0), "GET", "/ping")[0], 500)
         self.ask("backup --to again")
 
@@ -281,8 +285,15 @@ class Cluster(VaultTest):
         self.start_member(0, "--audit-topic audit --replication-factor 1")
         self.until_healthy()
         self.publish()
+        for _ in range(60):
+            self.post("/pub?topic=slow-to-copy", secrets.token_bytes(1_000_000))
 
         self.stop(0)
+        for node in NODES:
+            self.start_member(node, "--audit-topic audit --copy-rate 1MiB")
+        for node in NODES:
+            self.until_equal(lambda node=node: "restoring" in self.nsquorum(status(node), code=None).stdout, True)
+        self.kill(*NODES)
         self.start_cluster("--audit-topic audit")
         self.publish()
         self.assertEqual(self.bodies(), self.published)

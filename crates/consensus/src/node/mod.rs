@@ -751,7 +751,15 @@ impl Cluster for ClusterNode {
 
     fn is_restoring(&self, group: GroupId) -> bool {
         let metadata = Arc::clone(&self.metadata.borrow());
-        self.status.is_restoring(group, &metadata)
+        let decides_alone = || {
+            self.status
+                .registry
+                .get(group)
+                .is_some_and(|handle| handle.decides_alone())
+        };
+        // Only a restored cluster pays for the look at the group, which a leader takes at each step.
+        self.status
+            .is_restoring(group, &metadata, metadata.had_peers() && decides_alone())
     }
 
     fn wall_time(&self) -> WallTime {

@@ -387,14 +387,9 @@ impl StatusSources {
     }
 
     /// See [`Cluster::is_restoring`](crate::Cluster::is_restoring).
-    pub(crate) fn is_restoring(&self, group: GroupId, state: &MetadataState) -> bool {
-        if state.is_restoring(group) {
-            return true;
-        }
-        self.names_others
-            && state.had_peers()
-            && self.registry.get(group).is_some_and(|handle| handle.decides_alone())
-            && state.wants_copies(group)
+    pub(crate) fn is_restoring(&self, group: GroupId, state: &MetadataState, has_one_replica: bool) -> bool {
+        state.is_restoring(group)
+            || has_one_replica && state.had_peers() && state.wants_copies(group, self.names_others)
     }
 
     /// This node knows its own findings best: the metadata may lack them, or be the very group that it refuses.
@@ -502,9 +497,16 @@ impl StatusSources {
             Some(name) => Vec::from_iter(state.topic(name).map(|record| (name.clone(), record))),
             None => state.topics().collect(),
         };
-        let restoring = topics
-            .iter()
-            .filter(|(_, record)| self.is_restoring(record.group, &state));
+        let topic_status = |(name, record): (TopicName, TopicRecord)| {
+            // Also those that are to leave: they may have the only copy.
+            let runs = |node: &NodeId| state.replicas.replica_to_run(&record, *node).is_some();
+            let replicas = self.voting_nodes(&record);
+            let replicas = replicas.unwrap_or_else(|| members.iter().copied().filter(runs).collect());
+            (name, group_status(record.group, &replicas, &leaders, &faults))
+        };
+        let topics: Vec<_> = topics.into_iter().map(topic_status).collect();
+        let is_restoring = |topic: &GroupStatus| self.is_restoring(topic.group, &state, topic.replicas.len() == 1);
+        let restoring = topics.iter().filter(|(_, topic)| is_restoring(topic));
         let restoring = restoring.map(|(name, _)| name.clone()).collect();
         ClusterStatus {
             asked: self.identity,
@@ -512,16 +514,7 @@ impl StatusSources {
             nodes: nodes.collect(),
             metadata: group_status(GroupId::METADATA, &voting, &leaders, &faults),
             pending_voters: self.pending_voters(&state, answered),
-            topics: topics
-                .into_iter()
-                .map(|(name, record)| {
-                    // Also those that are to leave: they may have the only copy.
-                    let runs = |node: &NodeId| state.replicas.replica_to_run(&record, *node).is_some();
-                    let replicas = self.voting_nodes(&record);
-                    let replicas = replicas.unwrap_or_else(|| members.iter().copied().filter(runs).collect());
-                    (name, group_status(record.group, &replicas, &leaders, &faults))
-                })
-                .collect(),
+            topics,
             incomplete: if only.is_none() { state.incomplete_topics() } else { 0 },
             restoring,
             few_copies: if only.is_none() { state.few_copies() } else { Vec::new() },

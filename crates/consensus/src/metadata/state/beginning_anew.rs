@@ -180,16 +180,17 @@ mod tests {
         let (mut state, group) = after_a_loss_at(17);
         let orders = GroupId::new(group);
         apply(&mut state, MetadataCommand::admit(2, "node2:4170".to_owned(), 17));
-        assert!(state.had_peers() && state.wants_copies(orders));
+        assert!(state.had_peers() && state.wants_copies(orders, true));
+        assert!(!state.wants_copies(orders, false));
 
         let mut single = state.clone();
         single.set_replicas("orders", group, 1);
-        assert!(!single.wants_copies(orders));
+        assert!(!single.wants_copies(orders, true));
 
         apply(&mut state, MetadataCommand::admit(4, "node4:4170".to_owned(), 17));
-        assert!(state.wants_copies(orders));
+        assert!(state.wants_copies(orders, false));
         apply(&mut state, MetadataCommand::DrainNode { node: 4, drains: true });
-        assert!(!state.wants_copies(orders));
+        assert!(!state.wants_copies(orders, true));
     }
 
     #[test]

@@ -12,13 +12,13 @@ impl MetadataState {
         self.restoring.contains_key(&group.get())
     }
 
-    /// Whether nobody has chosen one replica for the topic, by its number of replicas or by taking nodes away.
-    pub(crate) fn wants_copies(&self, group: GroupId) -> bool {
-        let has_grown = self.nodes.nodes_peak() > 1;
-        let nodes = if has_grown {
-            self.nodes.nodes_for_replicas()
-        } else {
+    /// Whether the topic should have several replicas. `names_others` promises further nodes, until the first has come.
+    pub(crate) fn wants_copies(&self, group: GroupId, names_others: bool) -> bool {
+        let awaits_nodes = names_others && self.nodes.nodes_peak() <= 1;
+        let nodes = if awaits_nodes {
             usize::MAX
+        } else {
+            self.nodes.nodes_for_replicas()
         };
         self.replicas_wanted(group.get(), nodes) > 1
     }
