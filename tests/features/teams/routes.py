@@ -69,7 +69,7 @@ CONSOLE_PAGES = [
 ]
 CONSOLE_PATHS = {"/console", *(f"/console/{page}" for page in CONSOLE_PAGES)}
 PATHS = sorted({"/", *NODE_PATHS, *LOOKUP_PATHS, *CONSOLE_PATHS, *paths_in("api/src/v1/routes.rs")})
-TCP_VERBS = found_in("protocol/src/command.rs", r'b"([A-Z]+)" => Self::')
+TCP_VERBS = re.findall(r"\w+", found_in("protocol/src/command.rs", r"enum Verb \{([^}]+)\}")[0].upper())
 LOOKUP_VERBS = sorted(set(found_in("lookup/src/tcp/decoder.rs", r'^ +b"([A-Z]+)" =>')))
 
 
