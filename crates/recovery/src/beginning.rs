@@ -87,6 +87,7 @@ pub fn begin_anew(
         take_over(&store, survivor, &keys, groups.collect())?;
     }
     let resends = !matches!(occasion, Occasion::Restore { resends: false, .. });
+    let is_backup = occasion != Occasion::LostMajority;
     let is_drill = match occasion {
         Occasion::LostMajority => old_cluster.is_drill(),
         Occasion::Restore { is_drill, .. } => is_drill,
@@ -102,6 +103,7 @@ pub fn begin_anew(
         last: last_group,
         cluster: old_cluster,
         resends,
+        is_backup,
     };
     let last_used = go_on_alone(&store, node, groups, environment.clock.wall())?;
     let last_known = last_used.incarnation.max(identity.incarnation);

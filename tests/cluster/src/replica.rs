@@ -135,11 +135,6 @@ impl Replica {
             .extend(["--cluster-seeds", &self.place.peer(), "--cluster-expect", "1"].map(str::to_owned));
     }
 
-    /// From its next start on it is content with one replica of each topic.
-    pub fn keep_one_replica(&mut self) {
-        self.argv.push("--replication-factor=1".to_owned());
-    }
-
     /// Its `--hold-feature-level` from its next start on.
     pub const fn hold_feature_level(&mut self, level: Option<u16>) {
         self.held_level = level;

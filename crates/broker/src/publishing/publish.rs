@@ -108,7 +108,7 @@ pub enum PublishError {
     /// An earlier request of the same forwarding node is still under way; this one has stored nothing.
     #[error("an earlier request of this forwarding node is still under way")]
     RunBusy,
-    /// The topic was just restored or recovered, and is on one disk only; nothing was stored.
+    /// The topic was just restored from a backup, and is on one disk only; nothing was stored.
     #[error("the topic is being restored, and does not have its replicas yet")]
     Restoring,
     /// A node has acknowledged messages that the topic's leader lacks; nothing was stored.

@@ -35,6 +35,8 @@ pub struct NewBeginning {
     pub resend_after_terms: Option<BTreeMap<GroupId, Term>>,
     /// The groups of `next_seqs` whose logs end with the topic's deletion, which the metadata do not have yet.
     pub deleted: BTreeMap<GroupId, TopicName>,
+    /// Whether a backup is restored, rather than a lost majority recovered.
+    pub is_backup: bool,
 }
 
 /// The entry that makes the node the only replica of a group. The replica gets the number of its node.
@@ -58,9 +60,15 @@ impl NewBeginning {
             node: self.node.get(),
             level: self.level.get(),
         });
+        commands.push(MetadataCommand::BeginAnew(self.remains()));
+        let proposal = MetadataBatch::new(commands).into_proposal();
+        Entry::seal(proposal.buffer, proposal.kind, GroupId::METADATA, at.term, at.index)
+    }
+
+    pub(super) fn remains(&self) -> Remains {
         let as_numbers =
             |terms: &BTreeMap<GroupId, Term>| terms.iter().map(|(group, term)| (group.get(), term.get())).collect();
-        commands.push(MetadataCommand::BeginAnew(Remains {
+        Remains {
             node: self.node.get(),
             ids_used: self.ids_used,
             next_seqs: self
@@ -72,8 +80,7 @@ impl NewBeginning {
             groups_used: self.last_group.get(),
             cluster: Some(self.cluster),
             resend_after_terms: self.resend_after_terms.as_ref().map(as_numbers),
-        }));
-        let proposal = MetadataBatch::new(commands).into_proposal();
-        Entry::seal(proposal.buffer, proposal.kind, GroupId::METADATA, at.term, at.index)
+            is_backup: self.is_backup && self.level >= FeatureLevel::CURRENT,
+        }
     }
 }

@@ -155,8 +155,8 @@ pub trait Cluster: Send + Sync {
     fn space(&self, group: GroupId) -> SpaceState;
 
     /// Whether a restored topic takes no publish yet, because `OK` would mean fewer disks than it should. That holds
-    /// for a topic that was added to this cluster until it has its replicas. In a cluster that was restored or
-    /// recovered from several nodes, it holds while the topic has one replica and should have more. Only a node with a
+    /// for a topic that was added to this cluster until it has its replicas. In a cluster that was restored from a
+    /// backup of several nodes, it holds while the topic has one replica and should have more. Only a node with a
     /// replica can tell that. Do not ask while the metadata is borrowed.
     fn is_restoring(&self, group: GroupId) -> bool;
 

@@ -759,7 +759,7 @@ impl Cluster for ClusterNode {
         };
         // Only a restored cluster pays for the look at the group, which a leader takes at each step.
         self.status
-            .is_restoring(group, &metadata, metadata.had_peers() && decides_alone())
+            .is_restoring(group, &metadata, metadata.needs_copies() && decides_alone())
     }
 
     fn wall_time(&self) -> WallTime {

@@ -389,7 +389,7 @@ impl StatusSources {
     /// See [`Cluster::is_restoring`](crate::Cluster::is_restoring).
     pub(crate) fn is_restoring(&self, group: GroupId, state: &MetadataState, has_one_replica: bool) -> bool {
         state.is_restoring(group)
-            || has_one_replica && state.had_peers() && state.wants_copies(group, self.names_others)
+            || has_one_replica && state.needs_copies() && state.wants_copies(group, self.names_others)
     }
 
     /// This node knows its own findings best: the metadata may lack them, or be the very group that it refuses.

@@ -181,6 +181,7 @@ fn consequences(args: &RecoverArgs, survey: &Survey) -> String {
          - What only {others} had is lost. Say yes only if their disks are gone for good. If one of them can\n  \
            still be read, say no: start it, or copy its data directory here and name it with another --data-path.\n\
          - The other nodes can never join the new cluster with the data that they have now.\n\
+         - Until other nodes have joined it, OK means one disk.\n\
          - Consumers go on where they were, as far as these directories know. New messages get much higher ids.\n"
     )
 }
@@ -197,7 +198,7 @@ fn next_steps(new: &NewCluster) -> String {
     format!(
         "Done: {} is the only node of the new cluster {}.\n\
          1. Keep the old nodes from starting with their old data: clients would find two clusters.\n\
-         2. Start the node with the flags that it always had. Publishes wait for step 3, if those name other nodes.\n\
+         2. Start the node with the flags that it always had, and see that clients reach it: nsquorum status\n\
          3. Give the other nodes empty directories and start them with --join {address}, also the one that was the \
          first.\n   With --cluster-seeds they find it by the flags that they had.",
         new.directory.display(),

@@ -146,7 +146,6 @@ async fn what_the_last_disk_had_is_delivered_and_the_old_nodes_are_refused() {
         said.contains(TOPIC) && said.contains("flags that it always had"),
         "{said}"
     );
-    left.keep_one_replica();
     left.start().unwrap();
     left.until_serving().await.unwrap();
     has_everything(left, next_seq, &stored).await;
@@ -187,18 +186,6 @@ async fn a_survivor_that_had_replaced_another_node_starts_with_its_old_flags() {
     let recovered = recover(&node.disk().data(), &["--yes"]);
     assert_eq!(recovered.status.code(), Some(0), "{recovered:?}");
     node.start().unwrap();
-    let http = node.place().http();
-    let waits = until("it refuses a publish to its only disk", DEADLINE, async || {
-        let answer = post(&http, &format!("/pub?topic={TOPIC}"), b"early").await;
-        Ok(answer.is_ok_and(|answer| answer.text.contains("RESTORING")))
-    });
-    waits.await.unwrap();
-
-    fleet.nodes[1].replace_disk().unwrap();
-    fleet.nodes[1].start().unwrap();
-    let is_copied = until("the topic has a second replica", DEADLINE, async || {
-        Ok(fleet.nodes[0].status().await?["topics"][0]["in_sync"] == 2)
-    });
-    is_copied.await.unwrap();
-    has_everything(&fleet.nodes[0], 1, &BTreeSet::new()).await;
+    node.until_serving().await.unwrap();
+    has_everything(node, 1, &BTreeSet::new()).await;
 }

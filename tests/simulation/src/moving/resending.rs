@@ -277,6 +277,7 @@ impl Drill {
             left_out: BTreeSet::new(),
             cluster: backup.cluster,
             resends: self.resends,
+            is_backup: true,
         };
         if let Err(error) = disk.edit(|store| go_on_alone(store, backup.node, groups, now)) {
             trace::fail(format_args!("resending: the restore fails: {error}"));

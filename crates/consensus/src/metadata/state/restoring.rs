@@ -12,6 +12,11 @@ impl MetadataState {
         self.restoring.contains_key(&group.get())
     }
 
+    /// Whether the cluster was restored from a backup of several nodes. `recover` asks before it leaves one replica.
+    pub(crate) const fn needs_copies(&self) -> bool {
+        self.needs_copies
+    }
+
     /// Whether the topic should have several replicas. `names_others` promises further nodes, until the first has come.
     pub(crate) fn wants_copies(&self, group: GroupId, names_others: bool) -> bool {
         let awaits_nodes = names_others && self.nodes.nodes_peak() <= 1;
