@@ -40,7 +40,7 @@ metadata: {name: local}
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 YAML
-    for disk in {1..5}-{a..p}; do
+    for disk in {1..5}-{1..40}; do
         mkdir -p "$run/disks/$disk"
         cat <<YAML
 ---
