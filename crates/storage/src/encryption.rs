@@ -92,7 +92,7 @@ impl Cipher {
     }
 }
 
-/// The keys of a key file, or none. The first encrypts, and all decrypt.
+/// The keys of a key file, or none. The first encrypts, and all decrypt. As text, they show their fingerprints.
 #[derive(Clone, Debug, Default, derive_more::Display)]
 #[display("{}", self.fingerprints().join(", "))]
 pub struct EncryptionKeys(Vec<Cipher>);
@@ -156,7 +156,6 @@ impl EncryptionKeys {
     }
 }
 
-/// Their fingerprints.
 impl FromStr for EncryptionKeys {
     type Err = String;
 

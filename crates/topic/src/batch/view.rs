@@ -263,7 +263,8 @@ impl BatchView {
             0
         };
         // Messages of one publish share a block unless they have keys.
-        let (mut last_block, mut last_origin) = (0, None);
+        let mut last_block = 0;
+        let mut last_origin = None;
         (0..count).filter_map(move |i| {
             let block = self.row(i).extension;
             if std::mem::replace(&mut last_block, block) == block {
