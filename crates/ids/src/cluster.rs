@@ -5,11 +5,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const RESTORED: [u8; 4] = [0xba, 0xc4, 0x0f, 0x01];
 const DRILL: [u8; 4] = [0xba, 0xc4, 0xd1, 0x11];
+const FROM_BACKUP: [u8; 2] = [0xba, 0xc4];
 
 /// A cluster's number: 16 bytes, written as 32 hex digits. Directories of different clusters are never mixed up.
 ///
-/// A founded cluster's bytes are random. One that `restore` or `recover` has made has 4 random bytes, its
-/// [generation](ClusterIdentity::generation), and 4 bytes that say whether it is a drill.
+/// A founded cluster's bytes are random. One that `restore` or `recover` has made has 2 random bytes, 2 that say
+/// whether it comes from a backup, its [generation](ClusterIdentity::generation), and 4 that say whether it is a drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 #[display("{:032x}", u128::from_be_bytes(*_0))]
 pub struct ClusterId([u8; 16]);
@@ -47,6 +48,19 @@ impl ClusterId {
         self.0[4..12].copy_from_slice(&generation.to_be_bytes());
         self.0[12..].copy_from_slice(if is_drill { &DRILL } else { &RESTORED });
         self
+    }
+
+    /// Says in a [`restored`](Self::restored) id whether `restore` has made it, rather than `recover`.
+    #[must_use]
+    pub fn with_backup_mark(mut self, is_from_backup: bool) -> Self {
+        self.0[2..4].copy_from_slice(if is_from_backup { &FROM_BACKUP } else { &[0, 0] });
+        self
+    }
+
+    /// Whether `restore` has made the cluster. Up to 0.6.0 the mark's bytes were random, so one in 65,536 of those ids
+    /// has it by chance. That errs on the safe side.
+    pub fn is_from_backup(self) -> bool {
+        self.0[2..4] == FROM_BACKUP && (self.0.ends_with(&RESTORED) || self.is_drill())
     }
 
     /// Of a [`restored`](Self::restored) id: its generation, which is the time of the restore in microseconds.
@@ -87,5 +101,23 @@ impl<'de> Deserialize<'de> for ClusterId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         Self::parse(&text).ok_or_else(|| D::Error::custom("a cluster's id has 32 hex digits"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mark_of_a_backup_changes_nothing_else_that_an_id_says() {
+        let lineage = ClusterId::new([1, 2, 0xba, 0xc4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16]);
+        assert!(!lineage.is_from_backup(), "a founded cluster's bytes are random");
+        for (is_drill, is_from_backup) in [(false, false), (false, true), (true, false), (true, true)] {
+            let plain = lineage.restored(77, is_drill);
+            let marked = plain.with_backup_mark(is_from_backup);
+            assert_eq!((marked.is_drill(), marked.is_from_backup()), (is_drill, is_from_backup));
+            let generation = |id| ClusterIdentity { id, lineage }.generation();
+            assert_eq!(generation(marked), generation(plain));
+        }
     }
 }

@@ -33,8 +33,6 @@ pub struct GroupsLeft {
     pub cluster: ClusterId,
     /// Whether forwarding nodes should resend what the logs lack.
     pub resends: bool,
-    /// Whether the logs come from a backup.
-    pub is_backup: bool,
 }
 
 /// What the old cluster may have used.
@@ -64,7 +62,6 @@ pub fn go_on_alone(
         last: last_group,
         cluster,
         resends,
-        is_backup,
     } = groups;
     let log = store.open_group(GroupId::METADATA)?;
     let mut metadata = OfflineMetadata::default();
@@ -101,7 +98,6 @@ pub fn go_on_alone(
         cluster,
         resend_after_terms: resends.then_some(terms),
         deleted,
-        is_backup,
     };
     let at = lead(&log, node, |at| vec![beginning.metadata_entry(at)]);
     log.save_committed(at);

@@ -103,7 +103,6 @@ pub fn begin_anew(
         last: last_group,
         cluster: old_cluster,
         resends,
-        is_backup,
     };
     let last_used = go_on_alone(&store, node, groups, environment.clock.wall())?;
     let last_known = last_used.incarnation.max(identity.incarnation);
@@ -114,6 +113,7 @@ pub fn begin_anew(
     };
     let members: Vec<Member> = address.iter().map(member).collect();
     let cluster = new_cluster(environment.random.as_ref()).restored(last_used.id, is_drill);
+    let cluster = cluster.with_backup_mark(is_backup);
     nsquorum_storage::begin_anew(&path, cluster, members, last_known)?;
     store.close()?;
     Ok(NewCluster {

@@ -258,8 +258,8 @@ class Cluster(VaultTest):
         for node in NODES:
             self.assertAlmostEqual(float(*metric(node)), time_of(last).timestamp(), delta=1)
 
-    def test_a_restored_seed_takes_no_publish_while_it_has_the_only_disk(self):
-        self.start_cluster("")
+    def lose_and_restore(self, flags):
+        self.start_cluster(flags)
         self.publish()
         self.ask("backup --to backups")
         self.kill(*NODES)
@@ -267,18 +267,34 @@ class Cluster(VaultTest):
             shutil.rmtree(self.folder / f"node{node}")
         self.nsquorum(f"restore --from backups --data-path node0 --peer-broadcast-address {self.nodes[0].peer}")
 
+    def start_and_see_it_wait(self, flags):
         def answer(topic):
             status, body = call(self.address(0), "POST", f"/pub?topic={topic}", "early")
             return status, b"RESTORING" in body
 
-        def status(node):
-            return f"status --json --server {self.address(node)}"
-
-        self.start_member(0, "--audit-topic audit")
+        self.start_member(0, flags)
         until(lambda: not self.nsquorum(f"ready --http-address {self.address(0)}", code=None).returncode, "ready")
         self.assertEqual([answer("orders"), answer("new")], [(503, True)] * 2)
         self.assertIn("restoring", [problem["code"] for problem in self.status()["details"]])
         self.assertEqual(call(self.address(0), "GET", "/ping")[0], 500)
+
+    def test_a_backup_of_the_previous_level_waits_too_with_and_without_a_hold(self):
+        hold = "--hold-feature-level 16"
+        self.lose_and_restore(hold)
+        for flags, level in (hold, 16), ("", 17):
+            self.start_and_see_it_wait(flags)
+            self.until_equal(lambda: self.status()["feature_level"], level)
+            self.stop(0)
+        self.start_cluster("")
+        self.publish()
+        self.assertEqual(self.bodies(), self.published)
+
+    def test_a_restored_seed_takes_no_publish_while_it_has_the_only_disk(self):
+        def status(node):
+            return f"status --json --server {self.address(node)}"
+
+        self.lose_and_restore("")
+        self.start_and_see_it_wait("--audit-topic audit")
         self.ask("backup --to again")
 
         self.stop(0)

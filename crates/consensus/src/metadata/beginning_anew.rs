@@ -35,8 +35,6 @@ pub struct NewBeginning {
     pub resend_after_terms: Option<BTreeMap<GroupId, Term>>,
     /// The groups of `next_seqs` whose logs end with the topic's deletion, which the metadata do not have yet.
     pub deleted: BTreeMap<GroupId, TopicName>,
-    /// Whether a backup is restored, rather than a lost majority recovered.
-    pub is_backup: bool,
 }
 
 /// The entry that makes the node the only replica of a group. The replica gets the number of its node.
@@ -65,7 +63,7 @@ impl NewBeginning {
         Entry::seal(proposal.buffer, proposal.kind, GroupId::METADATA, at.term, at.index)
     }
 
-    pub(super) fn remains(&self) -> Remains {
+    fn remains(&self) -> Remains {
         let as_numbers =
             |terms: &BTreeMap<GroupId, Term>| terms.iter().map(|(group, term)| (group.get(), term.get())).collect();
         Remains {
@@ -80,7 +78,6 @@ impl NewBeginning {
             groups_used: self.last_group.get(),
             cluster: Some(self.cluster),
             resend_after_terms: self.resend_after_terms.as_ref().map(as_numbers),
-            is_backup: self.is_backup && self.level >= FeatureLevel::CURRENT,
         }
     }
 }

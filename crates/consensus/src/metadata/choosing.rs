@@ -595,11 +595,11 @@ mod tests {
     fn copies_are_missed_only_in_a_cluster_that_had_the_nodes() {
         let mut state = in_zones("x");
         create(&mut state, 1);
-        assert_eq!(state.few_copies(), []);
+        assert_eq!(state.few_copies(true), []);
         for node in [2, 3] {
             admit_in_zone(&mut state, node, 'x');
         }
-        assert_eq!(state.few_copies(), [], "the copies are on their way");
+        assert_eq!(state.few_copies(true), [], "the copies are on their way");
         settle(&mut state, 3);
         for node in [3, 2] {
             state.apply(&MetadataCommand::RemoveNode { node }).unwrap();
@@ -612,8 +612,9 @@ mod tests {
             copies: 1,
             configured: 3,
             is_chosen: false,
+            awaits_nodes: false,
         };
         assert_eq!(restarted.members().count(), 1);
-        assert_eq!(restarted.few_copies(), [missed]);
+        assert_eq!(restarted.few_copies(true), [missed]);
     }
 }

@@ -160,9 +160,6 @@ pub(crate) struct Remains {
     /// If hosts should resend: the term of the last leader in each group of `next_seqs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) resend_after_terms: Option<BTreeMap<u64, u64>>,
-    /// Whether it comes from a backup. Written from feature level 17 on.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_backup: bool,
 }
 
 /// A log from a backup that is complete on its node's disk.

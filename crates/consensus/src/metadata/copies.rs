@@ -15,12 +15,19 @@ pub struct FewCopies {
     pub configured: usize,
     /// Whether an operator has set this topic to so few replicas.
     pub is_chosen: bool,
+    /// Whether a restore or recovery has left the node alone, although its settings name other nodes.
+    pub awaits_nodes: bool,
 }
 
 impl MetadataState {
-    pub(crate) fn few_copies(&self) -> Vec<FewCopies> {
+    pub(crate) fn few_copies(&self, names_others: bool) -> Vec<FewCopies> {
         let factor = self.nodes.replication_factor();
         let nodes = self.nodes.nodes_for_replicas();
+        let once_had = if self.is_left_alone() {
+            usize::MAX
+        } else {
+            self.nodes.nodes_peak()
+        };
         let mut found = Vec::new();
         for (topic, record) in self.topics() {
             let group = record.group.get();
@@ -32,12 +39,13 @@ impl MetadataState {
             let own = self.replicas.factor(group).unwrap_or(factor);
             let is_chosen = copies >= own;
             let configured = if is_chosen { factor } else { own };
-            if copies < self.nodes.replicas_possible(self.nodes.nodes_peak(), configured) {
+            if copies < self.nodes.replicas_possible(once_had, configured) {
                 found.push(FewCopies {
                     topic,
                     copies,
                     configured,
                     is_chosen,
+                    awaits_nodes: names_others && self.is_left_alone(),
                 });
             }
         }

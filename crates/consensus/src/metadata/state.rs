@@ -54,8 +54,6 @@ pub struct MetadataState {
     lineage: Option<ClusterId>,
     /// Whether it was restored or recovered from a cluster of several nodes.
     had_peers: bool,
-    /// Whether its last new beginning came from a backup of such a cluster.
-    needs_copies: bool,
     hosts: Hosts,
     pins: Pins,
     lost_topics: BTreeSet<String>,
@@ -81,7 +79,6 @@ impl Default for MetadataState {
             term_starts: TermStarts::default(),
             lineage: None,
             had_peers: false,
-            needs_copies: false,
             hosts: Hosts::default(),
             pins: Pins::default(),
             lost_topics: BTreeSet::new(),

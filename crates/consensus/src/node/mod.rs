@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use nsquorum_environment::{Environment, WallTime};
-use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, NodeId};
+use nsquorum_ids::{ClusterId, FeatureLevel, GroupId, LogIndex, NodeId};
 use nsquorum_links::{Class, Lane, Links, Service};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{GroupStore, Member, SpaceState, StorageError};
@@ -750,16 +750,10 @@ impl Cluster for ClusterNode {
     }
 
     fn is_restoring(&self, group: GroupId) -> bool {
-        let metadata = Arc::clone(&self.metadata.borrow());
-        let decides_alone = || {
-            self.status
-                .registry
-                .get(group)
-                .is_some_and(|handle| handle.decides_alone())
-        };
+        let status = &self.status;
         // Only a restored cluster pays for the look at the group, which a leader takes at each step.
-        self.status
-            .is_restoring(group, &metadata, metadata.needs_copies() && decides_alone())
+        let is_alone = status.is_from_backup && status.registry.get(group).is_some_and(|handle| handle.decides_alone());
+        status.is_restoring(group, &self.metadata.borrow(), is_alone)
     }
 
     fn wall_time(&self) -> WallTime {
@@ -877,6 +871,7 @@ fn status_sources(
     peers: Option<&ClusterPeers>,
     report_calls: &Arc<NodeCalls<NodeReport>>,
 ) -> StatusSources {
+    let cluster = peers.and_then(|peers| peers.links.local().cluster);
     StatusSources {
         identity: context.identity,
         clock: Arc::clone(&context.environment.clock),
@@ -889,6 +884,7 @@ fn status_sources(
         health: Arc::clone(&context.health),
         reporters: peers.map(|peers| Reporters::new(&peers.links, Arc::clone(report_calls))),
         names_others: peers.is_some_and(|peers| peers.names_others),
+        is_from_backup: cluster.is_some_and(ClusterId::is_from_backup),
     }
 }
 

@@ -304,6 +304,8 @@ pub(crate) struct StatusSources {
     pub(crate) reporters: Option<Reporters>,
     /// See [`ClusterPeers::names_others`](crate::ClusterPeers::names_others).
     pub(crate) names_others: bool,
+    /// Whether `restore` has made the cluster. `recover` ends an outage, and asks before it leaves one replica.
+    pub(crate) is_from_backup: bool,
 }
 
 impl StatusSources {
@@ -388,8 +390,8 @@ impl StatusSources {
 
     /// See [`Cluster::is_restoring`](crate::Cluster::is_restoring).
     pub(crate) fn is_restoring(&self, group: GroupId, state: &MetadataState, has_one_replica: bool) -> bool {
-        state.is_restoring(group)
-            || has_one_replica && state.needs_copies() && state.wants_copies(group, self.names_others)
+        let has_only_copy = has_one_replica && self.is_from_backup && state.had_peers();
+        state.is_restoring(group) || has_only_copy && state.wants_copies(group, self.names_others)
     }
 
     /// This node knows its own findings best: the metadata may lack them, or be the very group that it refuses.
@@ -517,7 +519,7 @@ impl StatusSources {
             topics,
             incomplete: if only.is_none() { state.incomplete_topics() } else { 0 },
             restoring,
-            few_copies: if only.is_none() { state.few_copies() } else { Vec::new() },
+            few_copies: only.map_or_else(|| state.few_copies(self.names_others), |_| Vec::new()),
             usual_replicas: state.nodes.usual_replicas(),
             lost_commits: self.lost_commits(&state),
             is_partial: reports.iter().filter_map(|(_, report)| report.as_ref()).any(|report| {

@@ -19,7 +19,7 @@ pub(crate) use erasing::{of_erasing, shortest_erase_seconds};
 pub(crate) use forwarding::{of_hosts, of_rival, of_this_host, was_forwarding};
 pub(crate) use health::{blocked_topics, groups_that_need_full_nodes, of_health, slow_disks};
 pub(crate) use pins::{unpinning_nodes, weaker_nodes};
-pub(crate) use placement::{of_drains, placement_advice};
+pub(crate) use placement::{of_single_copies, placement_advice};
 pub(crate) use queues::{of_refusals, of_topic};
 pub(crate) use restores::{drill, lost_topics};
 pub(crate) use set_up::{access_advice, of_set_up};

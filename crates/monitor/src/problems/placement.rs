@@ -31,15 +31,19 @@ fn few_copies(status: &ClusterStatus, is_meant: impl Fn(&FewCopies) -> bool, adv
         .collect()
 }
 
-/// The warning for topics that one lost disk would take along, because drains were not taken back.
-pub(crate) fn of_drains(status: &ClusterStatus) -> Vec<Problem> {
+/// The warnings for topics that one lost disk would take along: after drains, or before the other nodes have joined.
+pub(crate) fn of_single_copies(status: &ClusterStatus) -> Vec<Problem> {
     let advice = "One lost disk loses them. Run `nsquorum node drain NODE --undo` for the drained nodes.";
-    few_copies(status, |few| is_drained_to_one(status, few), advice)
+    let mut problems = few_copies(status, |few| is_drained_to_one(status, few), advice);
+    let advice = "One lost disk loses them. Start the other nodes with empty directories. To run this node alone, give \
+                  it --replication-factor 1.";
+    problems.extend(few_copies(status, |few| !few.is_chosen && few.awaits_nodes, advice));
+    problems
 }
 
 /// Advice on copies and zones. Few replicas that an operator has chosen are mentioned only for protected topics.
 pub(crate) fn placement_advice(status: &ClusterStatus, rows: &[Topic]) -> Vec<Problem> {
-    let lacks_nodes = |few: &FewCopies| !few.is_chosen && !is_drained_to_one(status, few);
+    let lacks_nodes = |few: &FewCopies| !few.is_chosen && !few.awaits_nodes && !is_drained_to_one(status, few);
     let mut advice = few_copies(
         status,
         lacks_nodes,

@@ -24,8 +24,8 @@ pub use self::nodes::why_forwarding_node_must_stay;
 use crate::hosts::KnownHost;
 use crate::problems::{
     access_advice, add_rollout_advice, blocked_topics, deleted_files, drill, held_level, joined_key_rule, line,
-    lost_topics, near_limits, of_cluster, of_drains, of_erasing, of_health, of_hosts, of_refusals, of_replacement,
-    of_rival, of_set_up, of_this_host, of_timeouts, of_topic, placement_advice, problem, refused_accounts,
+    lost_topics, near_limits, of_cluster, of_erasing, of_health, of_hosts, of_refusals, of_replacement, of_rival,
+    of_set_up, of_single_copies, of_this_host, of_timeouts, of_topic, placement_advice, problem, refused_accounts,
     refused_clients, second_cluster, short_retries, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding,
     weaker_nodes,
 };
@@ -286,7 +286,7 @@ impl Snapshot {
         problems.extend(replaced.map(|(node, at)| of_replacement(node, at, name)));
         problems.extend(of_set_up(table, self.sources.now, name));
         problems.extend(weaker_nodes(status, self.pins(), name));
-        problems.extend(of_drains(status));
+        problems.extend(of_single_copies(status));
         let is_seen = |problem: &Problem| {
             !self.is_narrowed
                 || problem

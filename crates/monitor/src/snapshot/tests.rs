@@ -665,8 +665,13 @@ fn no_stop_counts_on_a_node_that_is_sick_leaving_or_full() {
 }
 
 #[test]
-fn few_copies_are_advice_until_drains_leave_one() {
-    for (copies, is_draining, is_problem) in [(2, true, false), (1, false, false), (1, true, true)] {
+fn few_copies_are_advice_until_drains_or_a_recovery_leave_one() {
+    for (copies, is_draining, awaits_nodes, is_problem) in [
+        (2, true, false, false),
+        (1, false, false, false),
+        (1, true, false, true),
+        (1, false, true, true),
+    ] {
         let mut status = healthy();
         status.nodes[2].is_draining = is_draining;
         status.few_copies = vec![FewCopies {
@@ -674,6 +679,7 @@ fn few_copies_are_advice_until_drains_leave_one() {
             copies,
             configured: 3,
             is_chosen: false,
+            awaits_nodes,
         }];
         let seen = snapshot(status, Table::default(), Settings::default(), 0);
         let is_in = |list: &[Problem]| list.iter().any(|problem| problem.code == ProblemCode::FewCopies);

@@ -188,4 +188,10 @@ async fn a_survivor_that_had_replaced_another_node_starts_with_its_old_flags() {
     node.start().unwrap();
     node.until_serving().await.unwrap();
     has_everything(node, 1, &BTreeSet::new()).await;
+    let warns = until("it warns of the only disk", DEADLINE, async || {
+        let status = node.status().await?;
+        let is_meant = |problem: &serde_json::Value| problem["code"] == "few_copies";
+        Ok(status["details"].as_array().is_some_and(|all| all.iter().any(is_meant)))
+    });
+    warns.await.unwrap();
 }

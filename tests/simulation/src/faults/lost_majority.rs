@@ -45,7 +45,6 @@ pub(crate) fn recover(world: &mut World, survivor: NodeId, logs: &mut Logs, hist
         left_out: BTreeSet::new(),
         cluster: world.cluster,
         resends: true,
-        is_backup: false,
     };
     let now = world.wall_time();
     let disk = &mut world.machine(survivor).disk;

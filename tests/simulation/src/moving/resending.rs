@@ -277,10 +277,10 @@ impl Drill {
             left_out: BTreeSet::new(),
             cluster: backup.cluster,
             resends: self.resends,
-            is_backup: true,
         };
-        if let Err(error) = disk.edit(|store| go_on_alone(store, backup.node, groups, now)) {
-            trace::fail(format_args!("resending: the restore fails: {error}"));
+        match disk.edit(|store| go_on_alone(store, backup.node, groups, now)) {
+            Ok(used) => self.world.cluster = self.world.cluster.restored(used.id, false).with_backup_mark(true),
+            Err(error) => trace::fail(format_args!("resending: the restore fails: {error}")),
         }
         self.start_nodes();
     }

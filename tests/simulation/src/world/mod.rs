@@ -293,6 +293,7 @@ impl World {
             identity,
             tuning: Tuning::for_faults(identity.incarnation),
             meter: None,
+            cluster: self.cluster,
             part: machine.part,
             address: machine.address.clone(),
             founders,

@@ -35,7 +35,6 @@ use crate::trace;
 /// As the server's default.
 pub(crate) const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 /// As the server's default.
 const REPLICATION_FACTOR: u8 = 3;
 const READ_STEP: Duration = Duration::from_millis(100);
@@ -54,6 +53,7 @@ pub(crate) enum Part {
 /// What a node begins with.
 pub(crate) struct Start<'a> {
     pub(crate) identity: NodeIdentity,
+    pub(crate) cluster: ClusterId,
     pub(crate) part: Part,
     /// Nothing listens there: nodes of a mesh find each other by themselves.
     pub(crate) address: String,
@@ -206,7 +206,7 @@ impl RunningNode {
         let environment = tuned_environment(&clock, spawn, start.tuning);
         let broker = broker(environment.clone(), start.store.clone(), start.tuning);
         let links = start.mesh.join(PeerIdentity {
-            cluster: (start.part != Part::Asks).then_some(CLUSTER),
+            cluster: (start.part != Part::Asks).then_some(start.cluster),
             node: start.identity.node,
             incarnation: start.identity.incarnation,
         });

@@ -83,6 +83,7 @@ impl SteadyCluster {
             let store = MemoryStore::new(Durability::Stepped);
             let running = RunningNode::start(Start {
                 identity: identity(id, 1, &dice),
+                cluster: nsquorum_ids::ClusterId::new([7; 16]),
                 part: Part::Founder,
                 address: format!("node{id}:4170"),
                 founders: ids().collect(),

@@ -75,7 +75,6 @@ impl MetadataState {
             self.lineage.get_or_insert(cluster);
             self.had_peers |= self.nodes.storage_nodes().len() > 1;
         }
-        self.needs_copies = self.had_peers && remains.is_backup;
         if let Some(terms) = &remains.resend_after_terms {
             self.ids.add_cluster_gaps(remains, terms, &self.topics);
         }
@@ -105,11 +104,10 @@ impl MetadataState {
 
 #[cfg(test)]
 mod tests {
-    use nsquorum_ids::{ClusterId, FeatureLevel, Mark, NodeId};
+    use nsquorum_ids::{ClusterId, Mark, NodeId};
 
     use super::*;
     use crate::metadata::MetadataCommand;
-    use crate::metadata::beginning_anew::NewBeginning;
 
     fn name(text: &str) -> TopicName {
         TopicName::try_from(text).expect("valid")
@@ -158,7 +156,6 @@ mod tests {
             groups_used: 70,
             cluster: Some(ClusterId::new([1; 16])),
             resend_after_terms: Some(BTreeMap::from([(group, 3)])),
-            is_backup: false,
         });
         apply(&mut state, begin.clone());
         let once = state.clone();
@@ -179,25 +176,19 @@ mod tests {
     }
 
     #[test]
-    fn only_a_restore_at_level_17_needs_copies() {
-        let (mut state, _) = after_a_loss_at(17);
-        for (is_backup, level, needs_copies) in [(true, 17, true), (false, 17, false), (true, 16, false)] {
-            let beginning = NewBeginning {
-                node: NodeId::new(2),
-                level: FeatureLevel::new(level),
-                ids_used: 2_000,
-                next_seqs: BTreeMap::new(),
-                left_out: BTreeSet::new(),
-                last_group: GroupId::new(70),
-                cluster: ClusterId::new([2; 16]),
-                resend_after_terms: None,
-                deleted: BTreeMap::new(),
-                is_backup,
-            };
-            apply(&mut state, MetadataCommand::BeginAnew(beginning.remains()));
-            assert_eq!(state.needs_copies(), needs_copies, "{beginning:?}");
-            assert_eq!(MetadataState::decode(&state.encode()).as_ref(), Ok(&state));
+    fn a_node_that_is_left_of_several_misses_copies_until_another_joins() {
+        let (mut state, _) = after_a_loss_at(16);
+        let orders = |state: &MetadataState, names_others| {
+            let mut few = state.few_copies(names_others).into_iter();
+            few.find(|few| few.topic == name("orders"))
+                .map(|few| (few.copies, few.configured, few.awaits_nodes))
+        };
+        assert_eq!(orders(&state, true), Some((1, 3, true)));
+        assert_eq!(orders(&state, false), Some((1, 3, false)));
+        for node in [2, 4, 5] {
+            apply(&mut state, MetadataCommand::admit(node, format!("node{node}:4170"), 16));
         }
+        assert_eq!(orders(&state, true), None);
     }
 
     #[test]

@@ -85,8 +85,6 @@ struct StoredState {
     lineage: Option<ClusterId>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     had_peers: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    needs_copies: bool,
     #[serde(default, skip_serializing_if = "Gaps::is_empty")]
     gaps: Gaps,
     #[serde(default, skip_serializing_if = "Hosts::is_empty")]
@@ -134,7 +132,6 @@ impl From<MetadataState> for StoredState {
             term_starts: state.term_starts,
             lineage: state.lineage,
             had_peers: state.had_peers,
-            needs_copies: state.needs_copies,
             gaps: state.ids.gaps,
             hosts: state.hosts,
             pins: state.pins,
@@ -155,7 +152,6 @@ impl From<StoredState> for MetadataState {
             term_starts: stored.term_starts,
             lineage: stored.lineage,
             had_peers: stored.had_peers,
-            needs_copies: stored.needs_copies,
             hosts: stored.hosts,
             pins: stored.pins,
             lost_topics: stored.lost_topics,

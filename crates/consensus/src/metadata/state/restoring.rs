@@ -12,15 +12,14 @@ impl MetadataState {
         self.restoring.contains_key(&group.get())
     }
 
-    /// Whether the cluster was restored from a backup of several nodes. `recover` asks before it leaves one replica.
-    pub(crate) const fn needs_copies(&self) -> bool {
-        self.needs_copies
+    /// Whether the cluster is what a restore or recovery has left of several nodes, and none has joined it yet.
+    pub(crate) fn is_left_alone(&self) -> bool {
+        self.had_peers && self.nodes.nodes_peak() <= 1
     }
 
     /// Whether the topic should have several replicas. `names_others` promises further nodes, until the first has come.
     pub(crate) fn wants_copies(&self, group: GroupId, names_others: bool) -> bool {
-        let awaits_nodes = names_others && self.nodes.nodes_peak() <= 1;
-        let nodes = if awaits_nodes {
+        let nodes = if names_others && self.is_left_alone() {
             usize::MAX
         } else {
             self.nodes.nodes_for_replicas()

@@ -158,7 +158,7 @@ fn restored_from(
         "Done: {count} in the new cluster {}. Start its node, {start}:\n  \
          nsquorum serve --data-path {path} [its other flags]{owner}\n\
          Do not restore on other nodes: each would be a cluster of its own. They join with empty directories.\n\
-         Start those before the producers, and wait until `nsquorum status` shows the topics in sync on them.",
+         If the backup is of several nodes and the flags name other nodes, publishes wait until one has joined.",
         new.cluster
     ));
     let fields = serde_json::json!({
