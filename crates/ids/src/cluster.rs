@@ -57,8 +57,8 @@ impl ClusterId {
         self
     }
 
-    /// Whether `restore` has made the cluster. Up to 0.6.0 the mark's bytes were random, so one in 65,536 of those ids
-    /// has it by chance. That errs on the safe side.
+    /// Whether the id has the mark of `restore`. Up to 0.6.0 those bytes were random, so one in 65,536 clusters that
+    /// were recovered then counts as restored, and refuses publishes that would have only one disk.
     pub fn is_from_backup(self) -> bool {
         self.0[2..4] == FROM_BACKUP && (self.0.ends_with(&RESTORED) || self.is_drill())
     }

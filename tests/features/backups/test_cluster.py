@@ -278,16 +278,22 @@ class Cluster(VaultTest):
         self.assertIn("restoring", [problem["code"] for problem in self.status()["details"]])
         self.assertEqual(call(self.address(0), "GET", "/ping")[0], 500)
 
-    def test_a_backup_of_the_previous_level_waits_too_with_and_without_a_hold(self):
+    def test_a_backup_of_the_previous_level_waits_too(self):
+        self.lose_and_restore("--hold-feature-level 16")
+        self.start_and_see_it_wait("")
+        self.until_equal(lambda: self.status()["feature_level"], 17)
+
+    def test_a_held_level_waits_for_the_third_node_because_two_keep_one_replica(self):
         hold = "--hold-feature-level 16"
         self.lose_and_restore(hold)
-        for flags, level in (hold, 16), ("", 17):
-            self.start_and_see_it_wait(flags)
-            self.until_equal(lambda: self.status()["feature_level"], level)
-            self.stop(0)
-        self.start_cluster("")
+        self.start_and_see_it_wait(hold)
+        self.start_member(1, hold)
+        self.until_equal(lambda: "two_nodes" in [problem["code"] for problem in self.status()["details"]], True)
+        self.assertIn(b"RESTORING", call(self.address(0), "POST", "/pub?topic=orders", "early")[1])
+        self.start_member(2, hold)
+        self.until_healthy()
         self.publish()
-        self.assertEqual(self.bodies(), self.published)
+        self.assertEqual((self.status()["feature_level"], self.bodies()), (16, self.published))
 
     def test_a_restored_seed_takes_no_publish_while_it_has_the_only_disk(self):
         def status(node):

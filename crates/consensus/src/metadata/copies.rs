@@ -15,7 +15,7 @@ pub struct FewCopies {
     pub configured: usize,
     /// Whether an operator has set this topic to so few replicas.
     pub is_chosen: bool,
-    /// Whether a restore or recovery has left the node alone, although its settings name other nodes.
+    /// Whether the nodes that are to join after a restore or recovery have not come yet.
     pub awaits_nodes: bool,
 }
 
@@ -23,11 +23,6 @@ impl MetadataState {
     pub(crate) fn few_copies(&self, names_others: bool) -> Vec<FewCopies> {
         let factor = self.nodes.replication_factor();
         let nodes = self.nodes.nodes_for_replicas();
-        let once_had = if self.is_left_alone() {
-            usize::MAX
-        } else {
-            self.nodes.nodes_peak()
-        };
         let mut found = Vec::new();
         for (topic, record) in self.topics() {
             let group = record.group.get();
@@ -39,13 +34,14 @@ impl MetadataState {
             let own = self.replicas.factor(group).unwrap_or(factor);
             let is_chosen = copies >= own;
             let configured = if is_chosen { factor } else { own };
-            if copies < self.nodes.replicas_possible(once_had, configured) {
+            let once_possible = self.nodes.replicas_possible(self.nodes.nodes_peak(), configured);
+            if copies < once_possible || copies < configured && self.has_yet_to_grow() {
                 found.push(FewCopies {
                     topic,
                     copies,
                     configured,
                     is_chosen,
-                    awaits_nodes: names_others && self.is_left_alone(),
+                    awaits_nodes: self.awaits_nodes(names_others),
                 });
             }
         }

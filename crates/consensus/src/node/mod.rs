@@ -750,10 +750,11 @@ impl Cluster for ClusterNode {
     }
 
     fn is_restoring(&self, group: GroupId) -> bool {
-        let status = &self.status;
+        let Self { status, metadata, .. } = self;
         // Only a restored cluster pays for the look at the group, which a leader takes at each step.
-        let is_alone = status.is_from_backup && status.registry.get(group).is_some_and(|handle| handle.decides_alone());
-        status.is_restoring(group, &self.metadata.borrow(), is_alone)
+        let handle = status.is_from_backup.then(|| status.registry.get(group)).flatten();
+        let has_one_replica = handle.is_some_and(|handle| handle.decides_alone());
+        status.is_restoring(group, &metadata.borrow(), has_one_replica)
     }
 
     fn wall_time(&self) -> WallTime {

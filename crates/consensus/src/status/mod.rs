@@ -304,7 +304,7 @@ pub(crate) struct StatusSources {
     pub(crate) reporters: Option<Reporters>,
     /// See [`ClusterPeers::names_others`](crate::ClusterPeers::names_others).
     pub(crate) names_others: bool,
-    /// Whether `restore` has made the cluster. `recover` ends an outage, and asks before it leaves one replica.
+    /// Whether `restore` has made the cluster. After `recover`, which ends an outage, no publish is refused.
     pub(crate) is_from_backup: bool,
 }
 
@@ -390,8 +390,8 @@ impl StatusSources {
 
     /// See [`Cluster::is_restoring`](crate::Cluster::is_restoring).
     pub(crate) fn is_restoring(&self, group: GroupId, state: &MetadataState, has_one_replica: bool) -> bool {
-        let has_only_copy = has_one_replica && self.is_from_backup && state.had_peers();
-        state.is_restoring(group) || has_only_copy && state.wants_copies(group, self.names_others)
+        let was_restored = self.is_from_backup && state.had_peers();
+        state.is_restoring(group) || was_restored && has_one_replica && state.wants_copies(group, self.names_others)
     }
 
     /// This node knows its own findings best: the metadata may lack them, or be the very group that it refuses.

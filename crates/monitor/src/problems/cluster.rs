@@ -12,6 +12,9 @@ use nsquorum_protocol::{TopicName, join_host_port};
 
 use super::{listed, problem};
 
+pub(super) const TO_RUN_ALONE: &str = "To run one node alone, give it --replication-factor 1, and run \
+                                       `nsquorum topic replicas NAME 1` where a topic has its own number.";
+
 /// What a sentence calls a node.
 pub(super) type Naming<'a> = &'a dyn Fn(NodeId) -> String;
 
@@ -168,10 +171,11 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
         topics(&names),
         listed(&names)
     );
-    let advice = "Start the other nodes, or drain those that stay away; `nsquorum jobs` shows the copies. To run one \
-                  node alone, give it --replication-factor 1. If the only copy is lost, \
-                  POST /topic/delete?topic=NAME&force=true, and restore again.";
-    Some(problem(Code::Restoring, Unavailable, text, advice))
+    let advice = format!(
+        "Start the other nodes, or drain those that stay away; `nsquorum jobs` shows the copies. {TO_RUN_ALONE} If the \
+         only copy is lost, POST /topic/delete?topic=NAME&force=true, and restore again."
+    );
+    Some(problem(Code::Restoring, Unavailable, text, &advice))
 }
 
 fn of_node(node: &NodeStatus, since: Option<Timestamp>, name: &str) -> impl Iterator<Item = Problem> {

@@ -8,7 +8,7 @@ use nsquorum_api::{Problem, ProblemCode};
 use nsquorum_broker::{ClusterStatus, FewCopies, GroupStatus};
 use nsquorum_ids::NodeId;
 
-use super::cluster::{named_groups, topics};
+use super::cluster::{TO_RUN_ALONE, named_groups, topics};
 use super::{listed, problem};
 
 /// Whether drains that can be taken back have left one copy of three or more.
@@ -35,9 +35,10 @@ fn few_copies(status: &ClusterStatus, is_meant: impl Fn(&FewCopies) -> bool, adv
 pub(crate) fn of_single_copies(status: &ClusterStatus) -> Vec<Problem> {
     let advice = "One lost disk loses them. Run `nsquorum node drain NODE --undo` for the drained nodes.";
     let mut problems = few_copies(status, |few| is_drained_to_one(status, few), advice);
-    let advice = "One lost disk loses them. Start the other nodes with empty directories. To run this node alone, give \
-                  it --replication-factor 1.";
-    problems.extend(few_copies(status, |few| !few.is_chosen && few.awaits_nodes, advice));
+    // The problem `restoring` says the same, and more.
+    let is_alone = |few: &FewCopies| !few.is_chosen && few.awaits_nodes && status.restoring.is_empty();
+    let advice = format!("OK means one disk. Start the other nodes with empty directories. {TO_RUN_ALONE}");
+    problems.extend(few_copies(status, is_alone, &advice));
     problems
 }
 

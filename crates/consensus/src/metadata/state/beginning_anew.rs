@@ -176,8 +176,8 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_left_of_several_misses_copies_until_another_joins() {
-        let (mut state, _) = after_a_loss_at(16);
+    fn a_node_that_is_left_of_several_misses_copies_until_enough_have_joined() {
+        let (mut state, group) = after_a_loss_at(16);
         let orders = |state: &MetadataState, names_others| {
             let mut few = state.few_copies(names_others).into_iter();
             few.find(|few| few.topic == name("orders"))
@@ -185,9 +185,12 @@ mod tests {
         };
         assert_eq!(orders(&state, true), Some((1, 3, true)));
         assert_eq!(orders(&state, false), Some((1, 3, false)));
-        for node in [2, 4, 5] {
+        for node in [2, 4] {
             apply(&mut state, MetadataCommand::admit(node, format!("node{node}:4170"), 16));
         }
+        assert_eq!(orders(&state, false), Some((1, 3, true)), "two nodes keep one replica");
+        assert!(state.wants_copies(GroupId::new(group), false));
+        apply(&mut state, MetadataCommand::admit(5, "node5:4170".to_owned(), 16));
         assert_eq!(orders(&state, true), None);
     }
 

@@ -12,19 +12,22 @@ impl MetadataState {
         self.restoring.contains_key(&group.get())
     }
 
-    /// Whether the cluster is what a restore or recovery has left of several nodes, and none has joined it yet.
-    pub(crate) fn is_left_alone(&self) -> bool {
-        self.had_peers && self.nodes.nodes_peak() <= 1
+    /// Whether the cluster was restored or recovered from several nodes, and has not had the nodes for a second replica
+    /// since. That takes three nodes below level 17.
+    pub(crate) fn has_yet_to_grow(&self) -> bool {
+        self.had_peers && self.nodes.replicas_possible(self.nodes.nodes_peak(), usize::MAX) == 1
     }
 
-    /// Whether the topic should have several replicas. `names_others` promises further nodes, until the first has come.
+    /// Whether it is meant to grow: a node has joined, or none has come yet and this node's settings name others.
+    pub(crate) fn awaits_nodes(&self, names_others: bool) -> bool {
+        let is_promised = names_others && self.nodes.nodes_peak() <= 1;
+        self.has_yet_to_grow() && (is_promised || self.nodes.nodes_for_replicas() > 1)
+    }
+
+    /// Whether the topic should have several replicas, now or when the awaited nodes have come.
     pub(crate) fn wants_copies(&self, group: GroupId, names_others: bool) -> bool {
-        let nodes = if names_others && self.is_left_alone() {
-            usize::MAX
-        } else {
-            self.nodes.nodes_for_replicas()
-        };
-        self.replicas_wanted(group.get(), nodes) > 1
+        let with_all_nodes = self.awaits_nodes(names_others) && self.replicas_wanted(group.get(), usize::MAX) > 1;
+        with_all_nodes || self.replica_target(group.get()) > 1
     }
 
     pub(super) fn add_uploaded_topic(&mut self, uploaded: &UploadedTopic) {

@@ -67,7 +67,7 @@ pub(super) struct TopicArgs {
     asked: AskedArgs,
 }
 
-/// Returns when the topic has its replicas and takes publishes.
+/// Returns when the topic has its replicas.
 /// Returns whether nothing is known to be missing.
 pub(super) fn restore(
     args: &TopicArgs,
@@ -193,8 +193,8 @@ impl Restore<'_> {
                 ""
             };
             self.output.say(&format!(
-                "Done: {name} is restored as of {as_of}, and takes publishes. It has no later message: producers must \
-                 send again what they published from then on{exception}."
+                "Done: {name} is restored as of {as_of}. It has no later message: producers must send again \
+                 what they published from then on{exception}."
             ));
             if let Some(channels) = paused {
                 self.output.say(&how_to_unpause(name, &channels, has_channels));

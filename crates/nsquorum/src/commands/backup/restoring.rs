@@ -55,7 +55,7 @@ pub(crate) struct RestoreArgs {
 
 const COPY_BYTES: usize = 1 << 20;
 
-/// Returns when a node can be started in the directory, or when the one topic takes publishes.
+/// Returns when a node can be started in the directory, or when the one topic has its replicas.
 pub(crate) fn restore(args: &RestoreArgs) -> anyhow::Result<Exit> {
     let keys = args.keys.read()?;
     let is_whole = match &args.data_path {
@@ -158,7 +158,7 @@ fn restored_from(
         "Done: {count} in the new cluster {}. Start its node, {start}:\n  \
          nsquorum serve --data-path {path} [its other flags]{owner}\n\
          Do not restore on other nodes: each would be a cluster of its own. They join with empty directories.\n\
-         If the backup is of several nodes and the flags name other nodes, publishes wait until one has joined.",
+         Start those before the producers: a topic may refuse publishes until it has a second replica.",
         new.cluster
     ));
     let fields = serde_json::json!({

@@ -136,7 +136,7 @@ impl UploadNode {
     }
 }
 
-/// Makes the upload a topic, and waits until that takes publishes.
+/// Makes the upload a topic, and waits until that has its replicas.
 pub(super) async fn await_replicas(
     nodes: &Nodes,
     finish: &FinishRestore,
