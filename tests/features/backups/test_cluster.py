@@ -290,6 +290,7 @@ class Cluster(VaultTest):
         self.start_member(1, hold)
         self.until_equal(lambda: "two_nodes" in [problem["code"] for problem in self.status()["details"]], True)
         self.assertIn(b"RESTORING", call(self.address(0), "POST", "/pub?topic=orders", "early")[1])
+        self.assertEqual([call(self.address(node), "GET", "/ping")[0] for node in (0, 1)], [500, 500])
         self.start_member(2, hold)
         self.until_healthy()
         self.publish()

@@ -41,7 +41,7 @@ impl MetadataState {
                     copies,
                     configured,
                     is_chosen,
-                    awaits_nodes: self.awaits_nodes(names_others),
+                    awaits_nodes: self.has_yet_to_grow() && self.wants_copies(record.group, names_others),
                 });
             }
         }

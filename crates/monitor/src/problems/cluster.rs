@@ -12,8 +12,8 @@ use nsquorum_protocol::{TopicName, join_host_port};
 
 use super::{listed, problem};
 
-pub(super) const TO_RUN_ALONE: &str = "To run one node alone, give it --replication-factor 1, and run \
-                                       `nsquorum topic replicas NAME 1` where a topic has its own number.";
+pub(super) const TO_KEEP_ONE: &str = "To keep one replica instead, give every node --replication-factor 1, and run \
+                                      `nsquorum topic replicas NAME 1` where a topic has its own number.";
 
 /// What a sentence calls a node.
 pub(super) type Naming<'a> = &'a dyn Fn(NodeId) -> String;
@@ -172,7 +172,7 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
         listed(&names)
     );
     let advice = format!(
-        "Start the other nodes, or drain those that stay away; `nsquorum jobs` shows the copies. {TO_RUN_ALONE} If the \
+        "Start the other nodes, or drain those that stay away; `nsquorum jobs` shows the copies. {TO_KEEP_ONE} If the \
          only copy is lost, POST /topic/delete?topic=NAME&force=true, and restore again."
     );
     Some(problem(Code::Restoring, Unavailable, text, &advice))

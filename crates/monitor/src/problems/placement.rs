@@ -8,7 +8,7 @@ use nsquorum_api::{Problem, ProblemCode};
 use nsquorum_broker::{ClusterStatus, FewCopies, GroupStatus};
 use nsquorum_ids::NodeId;
 
-use super::cluster::{TO_RUN_ALONE, named_groups, topics};
+use super::cluster::{TO_KEEP_ONE, named_groups, topics};
 use super::{listed, problem};
 
 /// Whether drains that can be taken back have left one copy of three or more.
@@ -36,9 +36,9 @@ pub(crate) fn of_single_copies(status: &ClusterStatus) -> Vec<Problem> {
     let advice = "One lost disk loses them. Run `nsquorum node drain NODE --undo` for the drained nodes.";
     let mut problems = few_copies(status, |few| is_drained_to_one(status, few), advice);
     // The problem `restoring` says the same, and more.
-    let is_alone = |few: &FewCopies| !few.is_chosen && few.awaits_nodes && status.restoring.is_empty();
-    let advice = format!("OK means one disk. Start the other nodes with empty directories. {TO_RUN_ALONE}");
-    problems.extend(few_copies(status, is_alone, &advice));
+    let is_awaiting = |few: &FewCopies| !few.is_chosen && few.awaits_nodes && status.restoring.is_empty();
+    let advice = format!("One lost disk loses them. Start the other nodes with empty directories. {TO_KEEP_ONE}");
+    problems.extend(few_copies(status, is_awaiting, &advice));
     problems
 }
 

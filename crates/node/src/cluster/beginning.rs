@@ -60,7 +60,7 @@ impl Beginning {
             _ if is_alone && (has_seeds || has_join) => format!(
                 "the data directory is a cluster of one{}, so it cannot found or join another. To keep its messages, \
                  start it without --cluster-seeds, --cluster-expect and --join, and let the others join it. If it \
-                 was restored just now, restore again with --peer-broadcast-address {address} instead. To add \
+                 was restored just now, empty it and restore again with --peer-broadcast-address {address}. To add \
                  this node to a cluster, give it an empty directory (an image of a machine must not hold a used one)",
                 known_as.map_or(String::new(), |known_as| format!(" at {known_as}, not at {address}"))
             ),

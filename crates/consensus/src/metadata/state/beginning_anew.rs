@@ -192,6 +192,8 @@ mod tests {
         assert!(state.wants_copies(GroupId::new(group), false));
         apply(&mut state, MetadataCommand::admit(5, "node5:4170".to_owned(), 16));
         assert_eq!(orders(&state, true), None);
+        apply(&mut state, MetadataCommand::DrainNode { node: 4, drains: true });
+        assert!(state.wants_copies(GroupId::new(group), false), "two nodes are left");
     }
 
     #[test]

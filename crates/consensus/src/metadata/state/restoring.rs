@@ -12,22 +12,18 @@ impl MetadataState {
         self.restoring.contains_key(&group.get())
     }
 
-    /// Whether the cluster was restored or recovered from several nodes, and has not had the nodes for a second replica
-    /// since. That takes three nodes below level 17.
+    /// Whether the cluster was restored or recovered from several nodes, and too few have joined it for a second
+    /// replica. That takes three nodes below level 17.
     pub(crate) fn has_yet_to_grow(&self) -> bool {
         self.had_peers && self.nodes.replicas_possible(self.nodes.nodes_peak(), usize::MAX) == 1
     }
 
-    /// Whether it is meant to grow: a node has joined, or none has come yet and this node's settings name others.
-    pub(crate) fn awaits_nodes(&self, names_others: bool) -> bool {
-        let is_promised = names_others && self.nodes.nodes_peak() <= 1;
-        self.has_yet_to_grow() && (is_promised || self.nodes.nodes_for_replicas() > 1)
-    }
-
-    /// Whether the topic should have several replicas, now or when the awaited nodes have come.
+    /// Whether the topic is configured for several replicas, and the cluster is meant to have several nodes.
+    /// `names_others` promises further nodes, until the first has come.
     pub(crate) fn wants_copies(&self, group: GroupId, names_others: bool) -> bool {
-        let with_all_nodes = self.awaits_nodes(names_others) && self.replicas_wanted(group.get(), usize::MAX) > 1;
-        with_all_nodes || self.replica_target(group.get()) > 1
+        let awaits_first = names_others && self.nodes.nodes_peak() <= 1;
+        let has_others = self.nodes.nodes_for_replicas() > 1;
+        (awaits_first || has_others) && self.replicas_wanted(group.get(), usize::MAX) > 1
     }
 
     pub(super) fn add_uploaded_topic(&mut self, uploaded: &UploadedTopic) {
