@@ -243,7 +243,9 @@ class WayBack(unittest.TestCase):
         nsquorum(*command, f"--data-path={self.first.data}", self.key)
         self.first.serve(*self.flags_of(self.first))
         for node in self.members[1:]:
-            node.serve(f"--join={self.first.peer}", *self.flags_of(node))
+            node.launch(f"--join={self.first.peer}", *self.flags_of(node))
+        for node in self.members:
+            node.until_serving()
         self.until_healthy()
 
     def test_nothing_is_lost_doubled_or_reordered(self):
