@@ -71,7 +71,7 @@ async function roles({ browser, cluster, ids }) {
   const message = ["message", { topic: "invoices", id: ids.json }];
   await tab.go(...message);
   await tab.sees("Your role may not see this", "h1");
-  assert.doesNotMatch(await page.content(), /1190\.00|90071992547409931/);
+  assert.doesNotMatch(await page.content(), /\b1190\b|90071992547409931/);
   await tab.checkAll();
 
   await page.getByLabel("Token").fill(cluster.tokens.reader);
