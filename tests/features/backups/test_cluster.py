@@ -282,6 +282,9 @@ class Cluster(VaultTest):
         self.lose_and_restore("--hold-feature-level 16")
         self.start_and_see_it_wait("")
         self.until_equal(lambda: self.status()["feature_level"], 17)
+        self.start_member(1, "")
+        self.until_equal(lambda: self.topic("orders")["in_sync"], 2)
+        self.until_equal(lambda: [call(self.address(node), "GET", "/ping")[0] for node in (0, 1)], [200, 200])
 
     def test_a_held_level_waits_for_the_third_node_because_two_keep_one_replica(self):
         hold = "--hold-feature-level 16"

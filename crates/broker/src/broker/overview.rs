@@ -94,7 +94,7 @@ impl Broker {
             Health::NotOk(Verdict::DISK_HANGS.into())
         } else if is_alone && (self.inner.config.space)() != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark".into())
-        } else if cluster.is_restoring(GroupId::METADATA) {
+        } else if cluster.is_restoring(GroupId::METADATA) && cluster.metadata().borrow().nodes.usual_replicas() == 1 {
             Health::NotOk("the restored node waits for the other nodes".into())
         } else if !is_alone && cluster.space(GroupId::METADATA) != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark on too many nodes".into())

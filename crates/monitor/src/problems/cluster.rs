@@ -172,8 +172,8 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
         listed(&names)
     );
     let advice = format!(
-        "Start the other nodes, or drain those that stay away; `nsquorum jobs` shows the copies. {TO_KEEP_ONE} If the \
-         only copy is lost, POST /topic/delete?topic=NAME&force=true, and restore again."
+        "Wait while `nsquorum jobs` shows copies. Start the other nodes, or remove those that stay away. \
+         {TO_KEEP_ONE} Only if the one copy is lost, POST /topic/delete?topic=NAME&force=true, and restore again."
     );
     Some(problem(Code::Restoring, Unavailable, text, &advice))
 }

@@ -240,7 +240,7 @@ impl Nodes {
     }
 
     /// How many replicas a topic has, unless somebody has said otherwise.
-    pub(crate) fn usual_replicas(&self) -> usize {
+    pub fn usual_replicas(&self) -> usize {
         self.replicas_possible(self.nodes_for_replicas(), self.replication_factor())
     }
 
