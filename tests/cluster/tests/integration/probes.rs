@@ -67,3 +67,26 @@ async fn ping_fails_while_the_only_topic_has_no_leader_and_force_deletes_that_to
     let published = post(&address, &format!("/pub?topic={TOPIC}"), b"of the next topic").await;
     assert_eq!(published.unwrap().status, 200);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ping_fails_at_a_leader_that_has_lost_the_other_replica_of_the_only_topic() {
+    let places = Fleet::local_places(2).unwrap();
+    let mut fleet = Fleet::begin_alone(places, Disk::plain, &[]).await.unwrap();
+    fleet.create(TOPIC, &["c"]).await.unwrap();
+    fleet.start_all().unwrap();
+    let is_copied = async || {
+        let status = fleet.nodes[0].status().await?;
+        let topic = &status["topics"][0];
+        Ok(topic["in_sync"] == 2 && topic["leader"] == status["asked"]["node"])
+    };
+    until("the topic has two replicas", DEADLINE, is_copied).await.unwrap();
+
+    // The first node is the metadata's only voter, so it keeps that majority.
+    fleet.nodes[1].kill().unwrap();
+    let address = fleet.nodes[0].place().http();
+    let says_why = async || Ok(get(&address, "/ping").await?.text == "NOK - no topic has a leader");
+    until("/ping fails", DEADLINE, says_why).await.unwrap();
+
+    fleet.start_all().unwrap();
+    until_answers(&fleet.nodes[0], "/ping", 200).await;
+}
