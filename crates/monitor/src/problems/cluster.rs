@@ -55,11 +55,12 @@ pub(crate) fn of_cluster(
         let text = format!("the metadata group waits for {voters}");
         problems.push(problem(Code::Moving, Degraded, text, "Stop no node until then."));
     }
-    if status.metadata.replicas.len() == 2 || (status.nodes.len() == 2 && status.usual_replicas == 2) {
+    let has_pairs = status.usual_replicas == 2 || status.topics.iter().any(|(_, group)| group.replicas.len() == 2);
+    if status.metadata.replicas.len() == 2 || (status.nodes.len() == 2 && has_pairs) {
         let text = "the cluster works only while both of its nodes do".to_owned();
         problems.push(problem(Code::TwoNodes, Warning, text, "Add a third one."));
     }
-    if status.nodes.len() == 2 && status.usual_replicas == 1 {
+    if status.nodes.len() == 2 && !has_pairs {
         let text = "two nodes keep one copy of each topic, which is lost with its disk".to_owned();
         problems.push(problem(Code::TwoNodes, Warning, text, "Add a third node."));
     }
@@ -124,7 +125,7 @@ fn without_leader(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
             Code::NoLeader,
             Unavailable,
             text,
-            "Start the nodes that have the replicas.",
+            "Start the nodes that have the replicas. If their disks are lost, see `nsquorum recover --help`.",
         ));
     }
     if status.is_partial {

@@ -19,7 +19,11 @@ fn is_drained_to_one(status: &ClusterStatus, few: &FewCopies) -> bool {
 
 fn few_copies(status: &ClusterStatus, is_meant: impl Fn(&FewCopies) -> bool, advice: &str) -> Vec<Problem> {
     let mut by_count: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for few in status.few_copies.iter().filter(|few| is_meant(few)) {
+    let replicas = named_groups(status).map(|(name, group)| (name, group.replicas.len()));
+    let replicas: BTreeMap<&str, usize> = replicas.collect();
+    // A topic that has yet to give up a replica is reported as moving.
+    let has_more = |few: &FewCopies| replicas.get(few.topic.as_str()).is_some_and(|now| *now > few.copies);
+    for few in status.few_copies.iter().filter(|few| is_meant(few) && !has_more(few)) {
         let count = format!("{} of {} copies", few.copies, few.configured);
         by_count.entry(count).or_default().push(few.topic.as_str());
     }

@@ -674,6 +674,7 @@ fn few_copies_are_advice_until_drains_or_a_recovery_leave_one() {
     ] {
         let mut status = healthy();
         status.nodes[2].is_draining = is_draining;
+        status.topics[0].1.replicas.truncate(copies);
         status.few_copies = vec![FewCopies {
             topic: "orders".parse().unwrap(),
             copies,
@@ -685,6 +686,35 @@ fn few_copies_are_advice_until_drains_or_a_recovery_leave_one() {
         let is_in = |list: &[Problem]| list.iter().any(|problem| problem.code == ProblemCode::FewCopies);
         assert_eq!([is_in(&seen.problems), is_in(&seen.advice)], [is_problem, !is_problem]);
     }
+}
+
+#[test]
+fn a_drain_of_two_nodes_leaves_one_copy_only_when_the_other_has_gone() {
+    let warnings = |replicas| {
+        let mut status = healthy();
+        status.nodes.truncate(2);
+        status.nodes[1].is_draining = true;
+        status.usual_replicas = 1;
+        status.metadata.replicas.truncate(1);
+        status.topics[0].1.replicas.truncate(replicas);
+        status.few_copies = vec![FewCopies {
+            topic: "orders".parse().unwrap(),
+            copies: 1,
+            configured: 3,
+            is_chosen: false,
+            awaits_nodes: false,
+        }];
+        let seen = snapshot(status, Table::default(), Settings::default(), 0);
+        Vec::from_iter(seen.problems.into_iter().map(|problem| problem.text))
+    };
+    assert_eq!(warnings(2), ["the cluster works only while both of its nodes do"]);
+    assert_eq!(
+        warnings(1),
+        [
+            "two nodes keep one copy of each topic, which is lost with its disk",
+            "1 topic with only 1 of 3 copies: orders"
+        ]
+    );
 }
 
 #[test]

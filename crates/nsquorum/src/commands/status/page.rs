@@ -53,9 +53,11 @@ pub(super) fn text(report: &Report, all: bool) -> String {
             &visible(&format!("advice: {}. {}", advice.text, advice.advice)),
         );
     }
+    let do_all_agree = report.topics.iter().all(|topic| topic.group.replicas.len() == factor);
+    let exception = if do_all_agree { "" } else { " by default" };
     _ = writeln!(
         text,
-        "\n{nodes} {}, {} {}, {factor} {} of each",
+        "\n{nodes} {}, {} {}, {factor} {} of each{exception}",
         plural(nodes, "node", "nodes"),
         report.topics.len(),
         plural(report.topics.len(), "topic", "topics"),
@@ -292,6 +294,14 @@ mod tests {
         assert!(text.contains("orders                     none            ?/3      unknown"));
         assert!(text.contains("1111111111: 123456M"));
         assert!(text.contains("1111111111: unknown"));
+    }
+
+    #[test]
+    fn the_summary_gives_each_topic_the_usual_replicas_only_if_each_has_them() {
+        let mut report = report(vec![("bills".to_owned(), group(None, None))]);
+        assert!(text(&report, false).contains("1 topic, 3 replicas of each\n"));
+        report.replication_factor = 1;
+        assert!(text(&report, false).contains("1 topic, 1 replica of each by default\n"));
     }
 
     #[test]
