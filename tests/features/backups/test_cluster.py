@@ -286,6 +286,24 @@ class Cluster(VaultTest):
         self.until_equal(lambda: self.topic("orders")["in_sync"], 2)
         self.until_equal(lambda: [call(self.address(node), "GET", "/ping")[0] for node in (0, 1)], [200, 200])
 
+    def test_ping_fails_at_the_restored_node_while_its_only_topic_is_copied(self):
+        self.lose_and_restore("")
+        self.start_member(0, "--replication-factor 1")
+        self.until_healthy()
+        for _ in range(30):
+            self.post("/pub?topic=orders", secrets.token_bytes(1_000_000))
+        self.stop(0)
+
+        for node in (0, 1):
+            self.start_member(node, "--copy-rate 1MiB")
+        self.until_equal(lambda: self.nsquorum(f"ready --http-address {self.address(0)}", code=None).returncode, 0)
+        self.until_equal(lambda: call(self.address(0), "GET", "/ping")[1], b"NOK - all topics are being restored")
+        self.assertIn(b"RESTORING", call(self.address(0), "POST", "/pub?topic=orders", "early")[1])
+
+        self.kill(0, 1)
+        self.start_cluster("")
+        self.until_equal(lambda: [call(self.address(node), "GET", "/ping")[0] for node in NODES], [200] * 3)
+
     def test_a_held_level_waits_for_the_third_node_because_two_keep_one_replica(self):
         hold = "--hold-feature-level 16"
         self.lose_and_restore(hold)

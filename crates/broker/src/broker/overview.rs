@@ -87,20 +87,22 @@ impl Broker {
         let Some(cluster) = self.inner.cluster.get() else {
             return Health::NotOk("recovering".into());
         };
-        let is_alone =
-            self.inner.peers.get().is_none() || cluster.metadata().borrow().nodes.is_alone(cluster.identity().node);
+        let metadata = cluster.metadata().borrow().clone();
+        let is_alone = self.inner.peers.get().is_none() || metadata.nodes.is_alone(cluster.identity().node);
         let verdict = cluster.verdict(cluster.identity().node);
         if is_alone && verdict == Verdict::Sick(Sickness::Disk) {
             Health::NotOk(Verdict::DISK_HANGS.into())
         } else if is_alone && (self.inner.config.space)() != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark".into())
-        } else if cluster.is_restoring(GroupId::METADATA) && cluster.metadata().borrow().nodes.usual_replicas() == 1 {
+        } else if cluster.is_restoring(GroupId::METADATA) && metadata.nodes.usual_replicas() == 1 {
             Health::NotOk("the restored node waits for the other nodes".into())
+        } else if metadata.topic_count() > 0 && metadata.topics().all(|(_, topic)| cluster.is_restoring(topic.group)) {
+            Health::NotOk("all topics are being restored".into())
         } else if !is_alone && cluster.space(GroupId::METADATA) != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark on too many nodes".into())
         } else if verdict == Verdict::NoMajority {
             Health::NotOk(Verdict::NO_MAJORITY.into())
-        } else if cluster.metadata().borrow().nodes.is_stopped(GroupId::METADATA) {
+        } else if metadata.nodes.is_stopped(GroupId::METADATA) {
             Health::NotOk("all topics are stopped, because a leader lacks acknowledged changes".into())
         } else if cluster.is_leaderless() {
             Health::NotOk("no topic has a leader".into())

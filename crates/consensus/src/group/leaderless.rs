@@ -38,7 +38,7 @@ pub(crate) fn watch_leaderless(context: &GroupContext, mut stop: watch::Receiver
 
 /// Whether this node leads the group, or has just heard from a node that does.
 pub(crate) fn has_leader(registry: &GroupRegistry, leaders: &HeardLeaders, group: GroupId, now: Monotonic) -> bool {
-    // A leadership that was given up lasts in Raft until another node is elected, which needs a majority.
+    // A leader that has lost its majority yields, but Raft keeps it until another node is elected.
     registry
         .get(group)
         .is_some_and(|handle| handle.replica.leadership().leading && !handle.liveness.is_yielding())

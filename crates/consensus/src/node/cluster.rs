@@ -156,8 +156,9 @@ pub trait Cluster: Send + Sync {
 
     /// Whether a restored topic takes no publish yet, because `OK` would mean fewer disks than it should. That holds
     /// for a topic that was added to this cluster until it has its replicas. In a cluster that was restored from a
-    /// backup of several nodes, it holds while the topic has one replica and should have more. Only a node with a
-    /// replica can tell that. Do not ask while the metadata is borrowed.
+    /// backup of several nodes, it holds while the topic has one replica and should have more. Only the node with that
+    /// replica can tell. Asked about the metadata group, it answers for a new topic with one replica. Do not ask while
+    /// the metadata is borrowed.
     fn is_restoring(&self, group: GroupId) -> bool;
 
     /// The median of the nodes' wall clocks, for times that nodes tell each other.

@@ -753,7 +753,7 @@ impl Cluster for ClusterNode {
         let Self { status, metadata, .. } = self;
         // Only a restored cluster pays for the look at the group, which a leader takes at each step.
         let handle = status.is_from_backup.then(|| status.registry.get(group)).flatten();
-        let has_one_replica = handle.is_some_and(|handle| handle.membership().halves().all(|half| half.len() == 1));
+        let has_one_replica = group == GroupId::METADATA || handle.is_some_and(|handle| handle.decides_alone());
         status.is_restoring(group, &metadata.borrow(), has_one_replica)
     }
 
