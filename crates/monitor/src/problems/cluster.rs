@@ -27,7 +27,7 @@ pub(crate) fn of_cluster(
 ) -> Vec<Problem> {
     let mut problems = without_leader(status, name);
     if let Health::NotOk(cause) = health {
-        let text = format!("the node that was asked refuses publishes: {cause}");
+        let text = format!("the node that was asked fails /ping: {cause}");
         problems.push(about(
             status.asked.node,
             problem(Code::RefusesPublishes, Degraded, text, ""),
@@ -55,13 +55,14 @@ pub(crate) fn of_cluster(
         let text = format!("the metadata group waits for {voters}");
         problems.push(problem(Code::Moving, Degraded, text, "Stop no node until then."));
     }
-    let has_pairs = status.usual_replicas == 2 || status.topics.iter().any(|(_, group)| group.replicas.len() == 2);
-    if status.metadata.replicas.len() == 2 || (status.nodes.len() == 2 && has_pairs) {
+    let has_topic_on = |nodes: usize| status.topics.iter().any(|(_, group)| group.replicas.len() == nodes);
+    let needs_both = status.nodes.len() == 2 && (status.usual_replicas == 2 || has_topic_on(2));
+    if status.metadata.replicas.len() == 2 || needs_both {
         let text = "the cluster works only while both of its nodes do".to_owned();
         problems.push(problem(Code::TwoNodes, Warning, text, "Add a third one."));
     }
-    if status.nodes.len() == 2 && !has_pairs {
-        let text = "two nodes keep one copy of each topic, which is lost with its disk".to_owned();
+    if status.nodes.len() == 2 && status.usual_replicas == 1 && (has_topic_on(1) || !needs_both) {
+        let text = "two nodes keep topics in one copy, which is lost with its disk".to_owned();
         problems.push(problem(Code::TwoNodes, Warning, text, "Add a third node."));
     }
     problems.extend(damage(status, name));

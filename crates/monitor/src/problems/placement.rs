@@ -21,9 +21,9 @@ fn few_copies(status: &ClusterStatus, is_meant: impl Fn(&FewCopies) -> bool, adv
     let mut by_count: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     let replicas = named_groups(status).map(|(name, group)| (name, group.replicas.len()));
     let replicas: BTreeMap<&str, usize> = replicas.collect();
-    // A topic that has yet to give up a replica is reported as moving.
-    let has_more = |few: &FewCopies| replicas.get(few.topic.as_str()).is_some_and(|now| *now > few.copies);
-    for few in status.few_copies.iter().filter(|few| is_meant(few) && !has_more(few)) {
+    // Such a topic still has more copies than it is to keep, and is reported as moving.
+    let is_moving = |few: &FewCopies| replicas.get(few.topic.as_str()).is_some_and(|now| *now > few.copies);
+    for few in status.few_copies.iter().filter(|few| is_meant(few) && !is_moving(few)) {
         let count = format!("{} of {} copies", few.copies, few.configured);
         by_count.entry(count).or_default().push(few.topic.as_str());
     }

@@ -711,10 +711,24 @@ fn a_drain_of_two_nodes_leaves_one_copy_only_when_the_other_has_gone() {
     assert_eq!(
         warnings(1),
         [
-            "two nodes keep one copy of each topic, which is lost with its disk",
+            "two nodes keep topics in one copy, which is lost with its disk",
             "1 topic with only 1 of 3 copies: orders"
         ]
     );
+}
+
+#[test]
+fn two_nodes_with_topics_of_one_replica_and_of_two_get_both_warnings() {
+    let topics = ["bills", "orders"].map(|name| (name, group(1, Some(1), [true; 3])));
+    let mut status = status(ALL, group(0, Some(1), [true; 3]), topics.into());
+    status.nodes.truncate(2);
+    status.usual_replicas = 1;
+    status.metadata.replicas.truncate(1);
+    status.topics[0].1.replicas.truncate(1);
+    status.topics[1].1.replicas.truncate(2);
+    let seen = snapshot(status, Table::default(), Settings::default(), 0);
+    let codes: Vec<ProblemCode> = seen.problems.iter().map(|problem| problem.code).collect();
+    assert_eq!(codes, [ProblemCode::TwoNodes; 2]);
 }
 
 #[test]

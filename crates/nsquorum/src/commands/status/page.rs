@@ -53,11 +53,11 @@ pub(super) fn text(report: &Report, all: bool) -> String {
             &visible(&format!("advice: {}. {}", advice.text, advice.advice)),
         );
     }
-    let do_all_agree = report.topics.iter().all(|topic| topic.group.replicas.len() == factor);
-    let exception = if do_all_agree { "" } else { " by default" };
+    let are_alike = report.topics.iter().all(|topic| topic.group.replicas.len() == factor);
+    let each = if are_alike { "each" } else { "a new one" };
     _ = writeln!(
         text,
-        "\n{nodes} {}, {} {}, {factor} {} of each{exception}",
+        "\n{nodes} {}, {} {}, {factor} {} of {each}",
         plural(nodes, "node", "nodes"),
         report.topics.len(),
         plural(report.topics.len(), "topic", "topics"),
@@ -301,7 +301,7 @@ mod tests {
         let mut report = report(vec![("bills".to_owned(), group(None, None))]);
         assert!(text(&report, false).contains("1 topic, 3 replicas of each\n"));
         report.replication_factor = 1;
-        assert!(text(&report, false).contains("1 topic, 1 replica of each by default\n"));
+        assert!(text(&report, false).contains("1 topic, 1 replica of a new one\n"));
     }
 
     #[test]
