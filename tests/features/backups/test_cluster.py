@@ -286,7 +286,7 @@ class Cluster(VaultTest):
         self.until_equal(lambda: self.topic("orders")["in_sync"], 2)
         self.until_equal(lambda: [call(self.address(node), "GET", "/ping")[0] for node in (0, 1)], [200, 200])
 
-    def test_ping_fails_at_the_restored_node_while_its_only_topic_is_copied(self):
+    def test_a_restored_node_waits_during_the_copy_and_after_the_joiner_is_removed(self):
         self.lose_and_restore("")
         self.start_member(0, "--replication-factor 1")
         self.until_healthy()
@@ -300,7 +300,14 @@ class Cluster(VaultTest):
         self.until_equal(lambda: call(self.address(0), "GET", "/ping")[1], b"NOK - all topics are being restored")
         self.assertIn(b"RESTORING", call(self.address(0), "POST", "/pub?topic=orders", "early")[1])
 
-        self.kill(0, 1)
+        lost = self.status(1)["asked"]["node"]
+        self.kill(1)
+        self.ask(f"node remove {lost} --yes")
+        self.until_equal(lambda: len(self.status()["nodes"]), 1)
+        self.assertIn(b"RESTORING", call(self.address(0), "POST", "/pub?topic=orders", "early")[1])
+
+        self.kill(0)
+        shutil.rmtree(self.folder / "node1")
         self.start_cluster("")
         self.until_equal(lambda: [call(self.address(node), "GET", "/ping")[0] for node in NODES], [200] * 3)
 

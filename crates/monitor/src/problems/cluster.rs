@@ -61,7 +61,7 @@ pub(crate) fn of_cluster(
         let text = "the cluster works only while both of its nodes do".to_owned();
         problems.push(problem(Code::TwoNodes, Warning, text, "Add a third one."));
     }
-    if status.nodes.len() == 2 && status.usual_replicas == 1 && (has_topic_on(1) || !needs_both) {
+    if status.nodes.len() == 2 && status.usual_replicas == 1 && (has_topic_on(1) || !has_topic_on(2)) {
         let text = "two nodes keep topics in one copy, which is lost with its disk".to_owned();
         problems.push(problem(Code::TwoNodes, Warning, text, "Add a third node."));
     }
@@ -174,7 +174,7 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
         listed(&names)
     );
     let advice = format!(
-        "Wait while `nsquorum jobs` shows copies. Start the other nodes, or remove those that stay away. \
+        "Wait while `nsquorum jobs` shows copies. Start the other nodes, and remove any that is lost for good. \
          {TO_KEEP_ONE} Only if the one copy is lost, POST /topic/delete?topic=NAME&force=true, and restore again."
     );
     Some(problem(Code::Restoring, Unavailable, text, &advice))

@@ -211,7 +211,8 @@ mod tests {
         apply(&mut state, MetadataCommand::admit(4, "node4:4170".to_owned(), 17));
         assert!(state.wants_copies(orders, false));
         apply(&mut state, MetadataCommand::DrainNode { node: 4, drains: true });
-        assert!(!state.wants_copies(orders, true));
+        assert!(!state.wants_copies(orders, false));
+        assert!(state.wants_copies(orders, true), "the other seeds may never have come");
     }
 
     #[test]

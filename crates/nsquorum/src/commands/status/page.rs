@@ -54,10 +54,10 @@ pub(super) fn text(report: &Report, all: bool) -> String {
         );
     }
     let are_alike = report.topics.iter().all(|topic| topic.group.replicas.len() == factor);
-    let each = if are_alike { "each" } else { "a new one" };
+    let which = if are_alike { "of each" } else { "for new topics" };
     _ = writeln!(
         text,
-        "\n{nodes} {}, {} {}, {factor} {} of {each}",
+        "\n{nodes} {}, {} {}, {factor} {} {which}",
         plural(nodes, "node", "nodes"),
         report.topics.len(),
         plural(report.topics.len(), "topic", "topics"),
@@ -301,7 +301,7 @@ mod tests {
         let mut report = report(vec![("bills".to_owned(), group(None, None))]);
         assert!(text(&report, false).contains("1 topic, 3 replicas of each\n"));
         report.replication_factor = 1;
-        assert!(text(&report, false).contains("1 topic, 1 replica of a new one\n"));
+        assert!(text(&report, false).contains("1 topic, 1 replica for new topics\n"));
     }
 
     #[test]
