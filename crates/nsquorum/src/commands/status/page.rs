@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use nsquorum_api::cluster::{Group, Node, Replica, Report};
 use nsquorum_api::v1::health_trouble;
 use nsquorum_api::{Problem, State};
-use nsquorum_display::visible;
+use nsquorum_display::{counted, visible};
 
 use super::names::Names;
 use crate::commands::typed::now;
@@ -55,14 +55,9 @@ pub(super) fn text(report: &Report, all: bool) -> String {
     }
     let are_alike = report.topics.iter().all(|topic| topic.group.replicas.len() == factor);
     let which = if are_alike { "of each" } else { "for new topics" };
-    _ = writeln!(
-        text,
-        "\n{nodes} {}, {} {}, {factor} {} {which}",
-        plural(nodes, "node", "nodes"),
-        report.topics.len(),
-        plural(report.topics.len(), "topic", "topics"),
-        plural(factor, "replica", "replicas"),
-    );
+    let counts = [(nodes, "node"), (report.topics.len(), "topic"), (factor, "replica")];
+    let counts = counts.map(|(count, noun)| counted(count as u64, noun));
+    _ = writeln!(text, "\n{} {which}", counts.join(", "));
     _ = writeln!(
         text,
         "\n{:<width$}  HTTP                    STATE        LEADS  VERSION  ID",
@@ -115,10 +110,6 @@ pub(super) fn text(report: &Report, all: bool) -> String {
         wrap(&mut text, &visible(&Vec::from_iter(pins).join(", ")));
     }
     text
-}
-
-fn plural<'a>(count: usize, one: &'a str, many: &'a str) -> &'a str {
-    if count == 1 { one } else { many }
 }
 
 /// A problem, indented, on as many lines as it needs.
