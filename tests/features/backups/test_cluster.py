@@ -311,6 +311,25 @@ class Cluster(VaultTest):
         self.start_cluster("")
         self.until_equal(lambda: [call(self.address(node), "GET", "/ping")[0] for node in NODES], [200] * 3)
 
+    def test_a_restored_cluster_is_drained_to_one_disk_only_with_a_replication_factor_of_one(self):
+        self.lose_and_restore("")
+        for node in (0, 1):
+            self.start_member(node, "")
+        self.until_healthy()
+        self.until_equal(lambda: self.topic("orders")["in_sync"], 2)
+        drain = f"node drain {self.status(1)['asked']['node']} --yes --server {self.address(0)}"
+        self.assertIn("takes no publishes on one disk", self.nsquorum(drain, code=1).stderr)
+        self.publish()
+
+        self.kill(0, 1)
+        for node in (0, 1):
+            self.start_member(node, "--replication-factor 1")
+        self.until_healthy()
+        self.until_equal(lambda: self.status()["replication_factor"], 1)
+        self.nsquorum(drain)
+        self.publish()
+        self.assertEqual(self.bodies(), self.published)
+
     def test_a_held_level_waits_for_the_third_node_because_two_keep_one_replica(self):
         hold = "--hold-feature-level 16"
         self.lose_and_restore(hold)

@@ -174,8 +174,9 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
         listed(&names)
     );
     let advice = format!(
-        "Wait while `nsquorum jobs` shows copies. Start the other nodes, and remove any that is lost for good. \
-         {TO_KEEP_ONE} Only if the one copy is lost, POST /topic/delete?topic=NAME&force=true, and restore again."
+        "Start the other nodes, and wait for their copies in `nsquorum jobs`. If a node is lost for good and every \
+         topic has a leader, remove that node first. {TO_KEEP_ONE} Only if the one copy is lost, \
+         POST /topic/delete?topic=NAME&force=true, and restore again."
     );
     Some(problem(Code::Restoring, Unavailable, text, &advice))
 }

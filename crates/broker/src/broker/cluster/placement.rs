@@ -35,6 +35,7 @@ fn naming(nodes: &[(&str, NodeId)]) -> Effect {
 impl ClusterHandle {
     pub(crate) async fn change_node(&self, change: NodeChange, options: ChangeOptions) -> Result<Effect, Error> {
         let (NodeChange::Drain(node) | NodeChange::Undrain(node) | NodeChange::Remove(node)) = change;
+        let needs_two_disks = self.started()?.is_restoring(GroupId::METADATA);
         let noted = self.note(options, |metadata| {
             let mut effect = naming(&[("node", node)]);
             metadata.members().find(|member| *member == node).ok_or_else(no_node)?;
@@ -64,6 +65,12 @@ impl ClusterHandle {
                         .topics()
                         .filter(|(_, record)| metadata.replicas.wanted_nodes(record).len() > 1);
                     effect.single_replica_topics = replicated.count() as u64;
+                }
+                if needs_two_disks && effect.single_replica_topics > 0 && self.answers(node) {
+                    return Err(ErrorCode::LastNode.because(
+                        "a restored cluster takes no publishes on one disk. First add a node, or give every node \
+                         --replication-factor 1",
+                    ));
                 }
             }
             if change == NodeChange::Remove(node) {

@@ -211,8 +211,9 @@ mod tests {
         apply(&mut state, MetadataCommand::admit(4, "node4:4170".to_owned(), 17));
         assert!(state.wants_copies(orders, false));
         apply(&mut state, MetadataCommand::DrainNode { node: 4, drains: true });
-        assert!(!state.wants_copies(orders, false));
-        assert!(state.wants_copies(orders, true), "the other seeds may never have come");
+        assert!(state.wants_copies(orders, false), "it may never have got a replica");
+        state.set_replicas("orders", group, 1);
+        assert!(!state.wants_copies(orders, true));
     }
 
     #[test]

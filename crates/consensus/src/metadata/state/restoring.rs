@@ -18,11 +18,11 @@ impl MetadataState {
         self.had_peers && self.nodes.replicas_possible(self.nodes.nodes_peak(), usize::MAX) == 1
     }
 
-    /// Whether the topic is configured for several replicas, and the cluster is meant to have several nodes: it has
-    /// them, or this node's flags name others.
+    /// Whether the topic is configured for several replicas, and the cluster is meant to have several nodes: a
+    /// second one has joined at some time, or this node's flags name others. So flags count only while it is alone.
     pub(crate) fn wants_copies(&self, group: GroupId, names_others: bool) -> bool {
-        let has_others = self.nodes.nodes_for_replicas() > 1;
-        (names_others || has_others) && self.replicas_wanted(group.get(), usize::MAX) > 1
+        let has_had_others = self.nodes.nodes_peak() > 1;
+        (names_others || has_had_others) && self.replicas_wanted(group.get(), usize::MAX) > 1
     }
 
     pub(super) fn add_uploaded_topic(&mut self, uploaded: &UploadedTopic) {
