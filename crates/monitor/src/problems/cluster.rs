@@ -174,8 +174,8 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
         listed(&names)
     );
     let advice = format!(
-        "Start the other nodes, and wait for their copies in `nsquorum jobs`. If a node is lost for good and every \
-         topic has a leader, remove that node first. {TO_KEEP_ONE} Only if the one copy is lost, \
+        "Start the other nodes or undo drains, and wait for the copies in `nsquorum jobs`. If a node is lost for good \
+         and every topic has a leader, remove that node first. {TO_KEEP_ONE} Only if the one copy is lost, \
          POST /topic/delete?topic=NAME&force=true, and restore again."
     );
     Some(problem(Code::Restoring, Unavailable, text, &advice))

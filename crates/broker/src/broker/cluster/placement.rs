@@ -66,10 +66,11 @@ impl ClusterHandle {
                         .filter(|(_, record)| metadata.replicas.wanted_nodes(record).len() > 1);
                     effect.single_replica_topics = replicated.count() as u64;
                 }
+                // A joiner that has died must be removed before another can take its place.
                 if needs_two_disks && effect.single_replica_topics > 0 && self.answers(node) {
                     return Err(ErrorCode::LastNode.because(
-                        "a restored cluster takes no publishes on one disk. First add a node, or give every node \
-                         --replication-factor 1",
+                        "a restored cluster takes no publishes on one disk, unless every node has \
+                         --replication-factor 1, and each topic with its own number of replicas has 1",
                     ));
                 }
             }
