@@ -234,7 +234,8 @@ impl Admin {
         request: &Request,
     ) -> Result<Bytes, Error> {
         let (origin, mut detail) = self.detail(&topic, Some(channel.clone()), request).await?;
-        let missing = || match detail.topic.current {
+        let has_leader_denied = detail.settings.is_some() && !detail.channel_settings.contains_key(&channel);
+        let missing = || match detail.topic.current && has_leader_denied {
             true => no_channel(&topic, &channel),
             false => ErrorCode::Unavailable.because(format!("no leader of {topic} says which channels it has")),
         };

@@ -274,7 +274,7 @@ impl Monitor {
         loop {
             let replies = self.ask_for_figures(topic).await;
             let row = newest_row(&replies);
-            let snapshot = self.snapshot_of_topic(topic, row.map(|row| row.group)).await?;
+            let snapshot = self.snapshot_of_topic(topic, &replies).await?;
             let (_, status) = snapshot.topic(topic)?;
             // A leader that was deposed may not know it yet.
             let known_term = snapshot.figures(topic).map_or(0, |figures| figures.term);
@@ -305,7 +305,7 @@ impl Monitor {
             .await;
         let row = newest_row(&replies);
         let snapshot = match topic {
-            Some(topic) => self.snapshot_of_topic(topic, row.map(|row| row.group)).await?,
+            Some(topic) => self.snapshot_of_topic(topic, &replies).await?,
             None => self.snapshot().await?,
         };
         let holders = row
@@ -339,8 +339,9 @@ impl Monitor {
         Ok((snapshot, list, replies.iter().map(|(node, _)| *node).collect()))
     }
 
-    /// `led` is the topic's group, as a leader has just said.
-    async fn snapshot_of_topic(&self, topic: &str, led: Option<u64>) -> Result<Arc<Snapshot>, Error> {
+    /// Has the figures of the replies, even if a report that was made earlier has arrived since.
+    async fn snapshot_of_topic(&self, topic: &str, replies: &[(NodeId, Reply)]) -> Result<Arc<Snapshot>, Error> {
+        let led = newest_row(replies).map(|row| row.group);
         let place = |status: &nsquorum_broker::ClusterStatus| {
             status
                 .topics
@@ -353,25 +354,20 @@ impl Monitor {
         if group.is_none_or(|group| group.leader.map(|_| group.group.get()) != led) {
             status = self.gather().await?;
         }
+        let restoring = status.restoring.iter().filter(|name| name.as_str() == topic);
         let one = nsquorum_broker::ClusterStatus {
             few_copies: Vec::new(),
-            topics: place(&status)
-                .map(|place| status.topics[place].clone())
-                .into_iter()
-                .collect(),
+            topics: Vec::from_iter(place(&status).map(|place| status.topics[place].clone())),
             nodes: status.nodes.clone(),
             metadata: status.metadata.clone(),
             pending_voters: status.pending_voters.clone(),
-            restoring: status
-                .restoring
-                .iter()
-                .filter(|name| name.as_str() == topic)
-                .cloned()
-                .collect(),
+            restoring: restoring.cloned().collect(),
             lost_commits: Default::default(),
             is_partial: false,
             ..*status
         };
-        Ok(self.snapshot_of(Arc::new(one)).await)
+        let row_of = |(node, reply): &(NodeId, Reply)| Some((*node, reply.row.clone()?));
+        let rows = replies.iter().filter_map(row_of).collect();
+        Ok(self.snapshot_with(Arc::new(one), rows).await)
     }
 }

@@ -25,7 +25,7 @@ use crate::pushed::PushedCounts;
 use crate::settings::Settings;
 use crate::snapshot::{Snapshot, Sources};
 use crate::table::{Now, Table};
-use crate::wire::{ClientRow, Reply, TOKENS_FLAG};
+use crate::wire::{ClientRow, Reply, TOKENS_FLAG, TopicRow};
 
 /// So long one snapshot answers all requests, and one status of the replicas serves all snapshots. Each takes
 /// time for every topic, and nodes report their figures no more often.
@@ -256,6 +256,10 @@ impl Monitor {
 
     /// A snapshot with this status, and the figures as they are known now.
     pub async fn snapshot_of(&self, status: Arc<ClusterStatus>) -> Arc<Snapshot> {
+        self.snapshot_with(status, Vec::new()).await
+    }
+
+    async fn snapshot_with(&self, status: Arc<ClusterStatus>, rows: Vec<(NodeId, TopicRow)>) -> Arc<Snapshot> {
         let this = self.clone();
         let make = move || {
             let (shared, now) = (&this.0, this.now());
@@ -266,6 +270,7 @@ impl Monitor {
             let disk_use = disk_use.collect();
             let metadata = shared.broker.cluster().metadata().unwrap_or_default();
             let mut table = shared.table.lock().clone();
+            rows.into_iter().for_each(|(from, row)| table.take_row(from, row, now));
             // Such a node sends no reports, and its last one describes settings that it no longer has.
             table
                 .nodes

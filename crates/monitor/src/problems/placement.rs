@@ -19,8 +19,7 @@ fn is_drained_to_one(status: &ClusterStatus, few: &FewCopies) -> bool {
 
 fn few_copies(status: &ClusterStatus, is_meant: impl Fn(&FewCopies) -> bool, advice: &str) -> Vec<Problem> {
     let mut by_count: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    let replicas = named_groups(status).map(|(name, group)| (name, group.replicas.len()));
-    let replicas: BTreeMap<&str, usize> = replicas.collect();
+    let replicas = BTreeMap::from_iter(named_groups(status).map(|(name, group)| (name, group.replicas.len())));
     // Such a topic still has more copies than it is to keep, and is reported as moving.
     let is_moving = |few: &FewCopies| replicas.get(few.topic.as_str()).is_some_and(|now| *now > few.copies);
     for few in status.few_copies.iter().filter(|few| is_meant(few) && !is_moving(few)) {

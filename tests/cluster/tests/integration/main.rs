@@ -15,6 +15,7 @@ mod lost_data;
 mod lost_majority;
 mod many_topics;
 mod membership;
+mod new_channels;
 mod newcomer;
 mod partitions;
 mod power_loss;
