@@ -18,7 +18,8 @@ const CURRENT_FOR: Duration = Duration::from_secs(7);
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// A shorter time gives no rate.
 const RATE_WINDOW_MIN: Duration = Duration::from_secs(1);
-const SAMPLES_MAX: usize = 16;
+/// Of the samples within this time only the first and the last are kept, so that frequent requests pile none up.
+const SAMPLE_GAP: Duration = Duration::from_millis(500);
 
 /// A moment by both clocks.
 #[derive(Clone, Copy, Debug)]
@@ -43,8 +44,8 @@ impl Samples {
         if self.0.back().is_some_and(|(_, last)| *last == value) {
             return;
         }
-        if self.0.len() >= SAMPLES_MAX {
-            // Somebody asks often. The older values matter more.
+        let before_last = self.0.iter().nth_back(1);
+        if before_last.is_some_and(|(at, _)| now.since(*at) < SAMPLE_GAP) {
             self.0.pop_back();
         }
         self.0.push_back((now, value));
@@ -353,6 +354,23 @@ mod tests {
         (11..=16).for_each(|step| report(&mut table, 2, 2, None, 2 * step));
         assert_eq!(rate(&table, 32), Some(0.0));
         assert!(table.is_current(&table.topics["orders"], at(32)));
+    }
+
+    #[test]
+    fn frequent_looks_neither_raise_a_rate_nor_pile_up() {
+        for pause in [1, 50, 250, 1000] {
+            let mut samples = Samples::default();
+            for millis in (0..60_000).step_by(pause) {
+                let now = Monotonic::START + Duration::from_millis(millis);
+                samples.add(now, millis);
+                let rate = samples.rate(now).unwrap_or(1000.0);
+                assert!(
+                    (1000.0..=1050.0).contains(&rate),
+                    "{rate} at {millis} ms, each {pause} ms"
+                );
+                assert!(samples.0.len() <= 44);
+            }
+        }
     }
 
     #[test]
