@@ -9,7 +9,7 @@ use nsquorum_topic::{
     Channel, FURTHER_KINDS, FailureKinds, NO_REASON, RequeueCause, Seq, SeqSet, TopicState, has_number,
 };
 
-use super::search::{shows_state, state_of};
+use super::search::{shows_state, state_of, wanted_state};
 use super::step::Leader;
 use crate::administration::refusals::no_channel;
 
@@ -153,13 +153,8 @@ pub(super) fn groups(asked: &Grouping, leader: &Leader<'_>) -> Result<Groups, Er
     if !shows_state(named, asked.state) {
         return Ok(Groups::default());
     }
-    let wanted_state = if named.as_view().is_some() {
-        Some(StateFilter::Dead)
-    } else {
-        asked.state
-    };
     let failed = Failed::of(channel, state);
-    let mut chosen = in_state(failed.all(), wanted_state, channel, leader);
+    let mut chosen = in_state(failed.all(), wanted_state(named, asked.state), channel, leader);
     let mut abridged = 0;
     if let Some(text) = &asked.matching {
         let others = chosen.split_off_missing(&failed.matching(text));

@@ -64,11 +64,7 @@ impl Search {
         let dead = channel.and_then(Channel::as_view);
         let mut search = Self {
             channel: dead.map(|dead| dead.source()).or(channel.map(Channel::incarnation)),
-            state: if dead.is_some() {
-                Some(StateFilter::Dead)
-            } else {
-                peek.state
-            },
+            state: channel.map_or(peek.state, |named| wanted_state(named, peek.state)),
             finds_given_up: peek.finds_given_up,
             key: peek.dedup_key.clone(),
             is_exact: peek.id.is_some() || peek.dedup_key.is_some(),
@@ -325,6 +321,11 @@ fn text_bytes_max(message: &Message) -> usize {
 /// Whether a channel shows messages of that state. The right to a view does not cover its channel's healthy messages.
 pub(super) fn shows_state(named: &Channel, asked: Option<StateFilter>) -> bool {
     named.as_view().is_none() || matches!(asked, None | Some(StateFilter::Any | StateFilter::Dead))
+}
+
+/// The state to look for. A view has only dead letters.
+pub(super) fn wanted_state(named: &Channel, asked: Option<StateFilter>) -> Option<StateFilter> {
+    named.as_view().map_or(asked, |_| Some(StateFilter::Dead))
 }
 
 pub(super) fn state_of(
