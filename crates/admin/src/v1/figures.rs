@@ -234,6 +234,7 @@ impl Admin {
         request: &Request,
     ) -> Result<Bytes, Error> {
         let (origin, mut detail) = self.detail(&topic, Some(channel.clone()), request).await?;
+        // Only a confirmed leader gives the settings. They omit ephemeral channels, so its figures are needed too.
         let has_leader_denied = detail.settings.is_some() && !detail.channel_settings.contains_key(&channel);
         let missing = || match detail.topic.current && has_leader_denied {
             true => no_channel(&topic, &channel),

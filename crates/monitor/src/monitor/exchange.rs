@@ -339,9 +339,9 @@ impl Monitor {
         Ok((snapshot, list, replies.iter().map(|(node, _)| *node).collect()))
     }
 
-    /// Has the figures of the replies, even if a report that was made earlier has arrived since.
+    /// A snapshot with the replies' figures. The table may lack them: an older report can arrive after a reply.
     async fn snapshot_of_topic(&self, topic: &str, replies: &[(NodeId, Reply)]) -> Result<Arc<Snapshot>, Error> {
-        let led = newest_row(replies).map(|row| row.group);
+        let leaders_group = newest_row(replies).map(|row| row.group);
         let place = |status: &nsquorum_broker::ClusterStatus| {
             status
                 .topics
@@ -351,7 +351,7 @@ impl Monitor {
         let mut status = self.status().await?;
         let group = place(&status).map(|place| &status.topics[place].1);
         // It may just have been created, deleted or given a leader.
-        if group.is_none_or(|group| group.leader.map(|_| group.group.get()) != led) {
+        if group.is_none_or(|group| group.leader.map(|_| group.group.get()) != leaders_group) {
             status = self.gather().await?;
         }
         let restoring = status.restoring.iter().filter(|name| name.as_str() == topic);

@@ -259,6 +259,7 @@ impl Monitor {
         self.snapshot_with(status, Vec::new()).await
     }
 
+    /// The same, as if these nodes had just sent these rows. The node's own table does not change.
     async fn snapshot_with(&self, status: Arc<ClusterStatus>, rows: Vec<(NodeId, TopicRow)>) -> Arc<Snapshot> {
         let this = self.clone();
         let make = move || {
