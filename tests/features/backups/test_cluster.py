@@ -300,8 +300,11 @@ class Cluster(VaultTest):
         self.until_equal(lambda: call(self.address(0), "GET", "/ping")[1], b"NOK - all topics are being restored")
         self.assertIn(b"RESTORING", call(self.address(0), "POST", "/pub?topic=orders", "early")[1])
 
+        self.until_equal(lambda: "orders" in self.ask("jobs").stdout, True)
         lost = self.status(1)["asked"]["node"]
         self.kill(1)
+        # The removal is refused until the first node has noticed the silence.
+        self.until_equal(lambda: self.ask(f"node remove {lost} --dry-run", code=None).returncode, 0)
         self.ask(f"node remove {lost} --yes")
         self.until_equal(lambda: len(self.status()["nodes"]), 1)
         self.assertIn(b"RESTORING", call(self.address(0), "POST", "/pub?topic=orders", "early")[1])
