@@ -184,6 +184,23 @@ impl Replica {
         serves.with_context(|| self.log())
     }
 
+    /// Waits until its status is `ok`, with so many nodes, which all have the metadata and the first topic. Only then
+    /// may a node be lost: new replicas are in sync before their group can decide without the old ones.
+    ///
+    /// # Errors
+    /// If that does not come.
+    pub async fn until_whole_on(&self, nodes: usize) -> Result<()> {
+        let mut last = serde_json::Value::Null;
+        let whole = until("all nodes have everything", START_DEADLINE, async || {
+            last = self.status().await?;
+            let has_nodes = last["nodes"].as_array().is_some_and(|all| all.len() == nodes);
+            let is_copied = last["metadata"]["in_sync"] == nodes && last["topics"][0]["in_sync"] == nodes;
+            Ok(last["state"] == "ok" && has_nodes && is_copied)
+        });
+        let whole = whole.await;
+        whole.with_context(|| last.to_string())
+    }
+
     fn running(&self) -> Result<&Process> {
         self.process.as_ref().context("the node does not run")
     }

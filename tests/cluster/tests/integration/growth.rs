@@ -5,8 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use nsquorum_cluster_tests::{Fleet, Replica};
-use nsquorum_node_tests::{Disk, ExitReason, get, post, until};
-use serde_json::Value;
+use nsquorum_node_tests::{Disk, ExitReason, post, until};
 
 use crate::guarantees::ask;
 
@@ -21,18 +20,6 @@ async fn publish(node: &Replica, body: &str) {
     published.await.unwrap();
 }
 
-/// Waits until so many nodes have all of the topic, as this one knows.
-async fn until_kept_by(asked: &Replica, count: u64) {
-    let mut last = Value::Null;
-    let kept = until("the topic has its replicas", DEADLINE, async || {
-        last = serde_json::from_str(&get(&asked.place().http(), "/cluster/status").await?.text)?;
-        Ok(last["topics"][0]["in_sync"] == count)
-    });
-    if let Err(error) = kept.await {
-        panic!("{error}: {last}");
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lone_node_becomes_three_and_its_topic_outlives_it() {
     let places = Fleet::local_places(3).unwrap();
@@ -42,7 +29,7 @@ async fn a_lone_node_becomes_three_and_its_topic_outlives_it() {
 
     fleet.start_all().unwrap();
     fleet.until_serving().await.unwrap();
-    until_kept_by(&fleet.nodes[2], 3).await;
+    fleet.nodes[2].until_whole_on(3).await.unwrap();
     publish(&fleet.nodes[1], "of three").await;
     fleet.nodes[0].kill().unwrap();
     publish(&fleet.nodes[2], "without the first").await;

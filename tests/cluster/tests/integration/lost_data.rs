@@ -171,16 +171,7 @@ async fn a_node_that_comes_with_an_empty_directory_takes_its_own_place() {
     std::fs::remove_dir_all(fleet.nodes[1].disk().data()).unwrap();
     fleet.nodes[1].start().unwrap();
     fleet.nodes[1].until_serving().await.unwrap();
-    let mut last = Value::Null;
-    let replaced = until("the topic is on three nodes again", DEADLINE, async || {
-        let asked = fleet.nodes[1].place().http();
-        last = serde_json::from_str(&get(&asked, "/cluster/status").await?.text)?;
-        let nodes = last["nodes"].as_array().map_or(0, Vec::len);
-        Ok(nodes == 3 && last["topics"][0]["in_sync"] == 3)
-    });
-    if let Err(error) = replaced.await {
-        panic!("{error}: {last}");
-    }
+    fleet.nodes[1].until_whole_on(3).await.unwrap();
     fleet.nodes[0].kill().unwrap();
     publish(&fleet.nodes[1], "after").await;
     fleet.start_all().unwrap();
@@ -225,11 +216,7 @@ async fn grown(early: usize, before_others: impl FnOnce(&Replica)) -> Fleet {
     before_others(&fleet.nodes[0]);
     fleet.start_all().unwrap();
     fleet.until_serving().await.unwrap();
-    let is_grown = async || {
-        let status = fleet.nodes[0].status().await?;
-        Ok(status["topics"][0]["in_sync"] == 3 && status["metadata"]["in_sync"] == 3)
-    };
-    until("three nodes have everything", DEADLINE, is_grown).await.unwrap();
+    fleet.nodes[0].until_whole_on(3).await.unwrap();
     fleet
 }
 
