@@ -38,8 +38,6 @@ class Cluster(VaultTest):
         self.ask(f"channel create {topic} work")
         self.ask(f"topic replicas {topic} 1 --yes")
         self.until_equal(lambda: len(self.topic(topic)["replicas"]), 1)
-        # Until the change has settled, a node that still has to delete its replica is not known as such.
-        self.until_healthy()
         if (present := self.topic(topic)["replicas"][0]["node"]) != self.id_of(node):
             self.move(topic, present, self.id_of(node))
         self.until_healthy()

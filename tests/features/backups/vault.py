@@ -134,9 +134,6 @@ class VaultTest(NodesTest):
         self.assertEqual(self.bodies(), self.published)
         return said
 
-    def status(self, node=0):
-        return self.rows("status", node=node, code=None)[0]
-
     def id_of(self, node):
         return self.status(node)["asked"]["node"]
 

@@ -153,6 +153,7 @@ async function onReplicas({ tab, cluster }) {
   await act(tab, "set_replicas", { fields: { Replicas: "1" } });
   const [from] = await settled("the topic has one replica", (names) => names.length === 1);
   const to = cluster.nodes.find((node) => node.name !== from).name;
+  await cluster.untilMovable({ ...SCRATCH, node: from, to });
   await tab.page.reload();
   await open(tab, "move_replica", `tr:has-text("${from}")`);
   await tab.page.getByRole("combobox").selectOption(to);

@@ -198,6 +198,15 @@ class Cluster {
     return (await this.get("messages", { topic: query.topic, from: "end" })).messages.at(-1).id;
   }
 
+  /** Until `to` has deleted its former replica. A dry run knows of that one only when the last change has settled. */
+  async untilMovable(move) {
+    await until("no topic is moving", async () => {
+      const { details } = await (await this.request("/cluster/status", {})).json();
+      return details.every((problem) => problem.code !== "moving");
+    });
+    await until("the former replica is deleted", () => this.act({ kind: "move_replica", ...move, dry_run: true }));
+  }
+
   /** Until the cluster has this state, and every topic has current figures from a leader that is up. */
   untilState(state) {
     return until(`the cluster is ${state}`, async () => {

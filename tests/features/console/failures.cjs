@@ -220,7 +220,11 @@ async function unaudited({ tab, cluster }) {
   await cluster.act({ kind: "configure_topic", ...audit, settings: { protect: "off" } });
   await cluster.act({ kind: "set_replicas", ...audit, count: 1 });
   const node = await until("the audit topic has one replica", holder);
-  if (node !== victim.name) await cluster.act({ kind: "move_replica", ...audit, node, to: victim.name });
+  if (node !== victim.name) {
+    const move = { ...audit, node, to: victim.name };
+    await cluster.untilMovable(move);
+    await cluster.act({ kind: "move_replica", ...move });
+  }
   await until("the replica has moved", async () => (await holder()) === victim.name);
   await cluster.kill(victim);
   await tab.sees("Unavailable", "#state");

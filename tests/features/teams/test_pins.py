@@ -13,10 +13,6 @@ REFUSAL = "--require-accounts=true"
 
 
 class StatusTest(NodesTest):
-    def status(self, node=0):
-        [status] = self.rows("status", node=node, code=None)
-        return status
-
     def advice(self, code):
         return [advice["text"] for advice in self.status()["advice"] if advice["code"] == code]
 
