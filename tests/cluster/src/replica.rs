@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use nsquorum_node_tests::{
@@ -14,6 +15,8 @@ use rustix::process::Signal;
 pub(crate) const PEER_OFFSET: u16 = 4;
 /// How much of a log is shown, in bytes.
 const LOG_SHOWN_BYTES: usize = 20_000;
+/// No node takes longer to get a small topic and its vote.
+const COPY_DEADLINE: Duration = Duration::from_secs(60);
 
 /// Where a node runs and how it is reached there.
 #[derive(Clone, Debug)]
@@ -184,14 +187,14 @@ impl Replica {
         serves.with_context(|| self.log())
     }
 
-    /// Waits until its status is `ok`, with so many nodes, which all have the metadata and the first topic. Only then
-    /// may a node be lost: new replicas are in sync before their group can decide without the old ones.
+    /// Waits until the status is `ok`, and each of `nodes` nodes has the metadata and the first topic. Only then may a
+    /// node be lost: new replicas are in sync before their group can decide without the old ones.
     ///
     /// # Errors
     /// If that does not come.
     pub async fn until_whole_on(&self, nodes: usize) -> Result<()> {
         let mut last = serde_json::Value::Null;
-        let whole = until("all nodes have everything", START_DEADLINE, async || {
+        let whole = until("all nodes have everything", COPY_DEADLINE, async || {
             last = self.status().await?;
             let has_nodes = last["nodes"].as_array().is_some_and(|all| all.len() == nodes);
             let is_copied = last["metadata"]["in_sync"] == nodes && last["topics"][0]["in_sync"] == nodes;

@@ -198,7 +198,7 @@ class Cluster {
     return (await this.get("messages", { topic: query.topic, from: "end" })).messages.at(-1).id;
   }
 
-  /** Until `to` has deleted its former replica. A dry run knows of that one only when the last change has settled. */
+  /** Until the target has deleted its former replica. A dry run notices that replica only once no topic is moving. */
   async untilMovable(move) {
     await until("no topic is moving", async () => {
       const { details } = await (await this.request("/cluster/status", {})).json();

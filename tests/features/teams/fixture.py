@@ -159,7 +159,8 @@ class NodesTest(unittest.TestCase):
         return [json.loads(line) for line in self.ask(f"{arguments} --json", **options).stdout.splitlines()]
 
     def status(self, node=0):
-        return self.rows("status", node=node, code=None)[0]
+        [status] = self.rows("status", node=node, code=None)
+        return status
 
     def request(self, line, who=None, body="", node=0, kind="http", headers=(), source="127.0.0.1"):
         """`line` is a method and a path. `headers` are pairs, so that a name can be repeated."""
@@ -204,7 +205,7 @@ class NodesTest(unittest.TestCase):
     def move(self, topic, source, target):
         """Waits until the target has deleted what it had of the topic."""
         # Until the last change has settled, a node that still has to delete its replica is not known as such.
-        self.until_equal(lambda: "moving" in [problem["code"] for problem in self.status()["details"]], False)
+        self.until_healthy()
         command = f"topic move {topic} --from {source} --to {target}"
         self.until_equal(lambda: self.ask(f"{command} --dry-run", code=None).returncode, 0)
         self.ask(f"{command} --yes")

@@ -29,7 +29,7 @@ class Secrets(NodesTest):
         return self.rows(f"pub {topic} '{body(name)}'")[0]["duplicate"]
 
     def fingerprints(self):
-        return {node.get("encryption_key") for node in self.rows("status", code=None)[0]["nodes"]}
+        return {node.get("encryption_key") for node in self.status()["nodes"]}
 
     def common_fingerprint(self):
         # A node is healthy before its first report has reached the others.
@@ -144,7 +144,7 @@ class Secrets(NodesTest):
         self.assertEqual([topic for topic in topics if self.is_duplicate("first", topic)], topics)
 
     def replicas(self, name):
-        return next(topic["replicas"] for topic in self.rows("status", code=None)[0]["topics"] if topic["name"] == name)
+        return next(topic["replicas"] for topic in self.status()["topics"] if topic["name"] == name)
 
     def keep_only_on(self, topic, node):
         self.ask(f"topic replicas {topic} 1 --yes")

@@ -35,10 +35,6 @@ async fn until_status(asked: &Replica, what: &str, holds: impl Fn(&Value) -> boo
     reached.await.unwrap_or_else(|error| panic!("{error}: {last}"));
 }
 
-fn is_whole(status: &Value) -> bool {
-    status["state"] == "ok" && status["topics"][0]["in_sync"] == 3
-}
-
 /// Three nodes with 100 messages; the leader, and a follower that has the messages in tables and blob files.
 async fn with_files() -> (Fleet, usize, usize) {
     let mut fleet = Fleet::found(
@@ -91,7 +87,7 @@ async fn a_node_with_a_damaged_table_is_replaced_as_soon_as_the_others_can_do_wi
     fleet.nodes[node].kill().unwrap();
     fleet.nodes[node].start().unwrap();
     fleet.nodes[node].until_serving().await.unwrap();
-    until_status(&fleet.nodes[leader], "all nodes have the topic", is_whole).await;
+    fleet.nodes[leader].until_whole_on(3).await.unwrap();
     fleet.kill_all().unwrap();
     let report = fleet.nodes[node].verify().unwrap();
     assert!(report.is_clean(), "{:?}", report.findings);
@@ -113,7 +109,7 @@ async fn a_damaged_copy_is_replaced_by_itself() {
         Ok(damages > 0 && read > passes + 1)
     });
     repaired.await.unwrap();
-    until_status(&fleet.nodes[leader], "all nodes have the topic", is_whole).await;
+    fleet.nodes[leader].until_whole_on(3).await.unwrap();
     fleet.kill_all().unwrap();
     let reports: Vec<_> = fleet.nodes.iter().map(|node| node.verify().unwrap()).collect();
     for report in &reports {
