@@ -32,14 +32,9 @@ fn whole<T>(items: Vec<T>) -> List<T> {
 }
 
 /// Names the nodes that have not replied as missing.
-fn origin_with(snapshot: &Snapshot, replied: &[NodeId]) -> Origin {
-    let silent = snapshot
-        .status()
-        .nodes
-        .iter()
-        .filter(|node| !replied.contains(&node.node));
+fn origin_with(snapshot: &Snapshot, silent: &[NodeId]) -> Origin {
     Origin {
-        missing_nodes: silent.map(|node| snapshot.name_of(node.node)).collect(),
+        missing_nodes: silent.iter().map(|node| snapshot.name_of(*node)).collect(),
         ..snapshot.origin()
     }
 }
@@ -145,8 +140,8 @@ impl Admin {
     }
 
     pub(super) async fn client_list(&self, query: GetClients, request: &Request) -> Result<Bytes, Error> {
-        let (snapshot, clients, replied) = self.fetch(query, request).await?;
-        Ok(answer(origin_with(&snapshot, &replied), clients))
+        let (snapshot, clients, silent) = self.fetch(query, request).await?;
+        Ok(answer(origin_with(&snapshot, &silent), clients))
     }
 
     pub(super) async fn settings_of(&self, topic: &str) -> Option<TopicSettings> {
@@ -171,7 +166,7 @@ impl Admin {
             ..GetClients::default()
         };
         let (fetched, settings) = tokio::join!(self.fetch(clients, request), self.settings_of(name));
-        let (snapshot, consumers, replied) = fetched?;
+        let (snapshot, consumers, silent) = fetched?;
         let (row, group) = snapshot.topic(name)?;
         let mut channels = match &channel {
             Some(channel) => snapshot
@@ -220,7 +215,7 @@ impl Admin {
             duplicates: snapshot.figures(name).and_then(|figures| figures.duplicates),
             problems: problems.take(DETAILS_MAX as usize).cloned().collect(),
         };
-        Ok((origin_with(&snapshot, &replied), detail))
+        Ok((origin_with(&snapshot, &silent), detail))
     }
 
     pub(super) async fn topic_detail(&self, query: GetTopic, request: &Request) -> Result<Bytes, Error> {

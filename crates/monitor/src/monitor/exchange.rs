@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nsquorum_api::v1::{Client, GetClients, List};
 use nsquorum_api::{Error, ErrorCode, Id, Peek};
-use nsquorum_broker::{Oldest, TopicFigures};
+use nsquorum_broker::{ClusterStatus, Oldest, TopicFigures};
 use nsquorum_environment::run_long;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{Class, Evidence, Lane, LinkEpoch, Links, PeerIdentity, Received, Receiver, Service};
@@ -96,6 +96,12 @@ async fn receive(shared: Weak<Shared>, mut frames: mpsc::UnboundedReceiver<(Node
 fn newest_row(replies: &[(NodeId, Reply)]) -> Option<&TopicRow> {
     let rows = replies.iter().filter_map(|(_, reply)| reply.row.as_ref());
     rows.max_by_key(|row| (row.group, row.figures.term))
+}
+
+fn silent_nodes(status: &ClusterStatus, replies: &[(NodeId, Reply)]) -> Vec<NodeId> {
+    let has_replied = |node: &NodeId| replies.iter().any(|(from, _)| from == node);
+    let nodes = status.nodes.iter().map(|node| node.node);
+    nodes.filter(|node| !has_replied(node)).collect()
 }
 
 impl Monitor {
@@ -289,7 +295,7 @@ impl Monitor {
     }
 
     /// Asks all nodes for the figures of a topic, and for clients. Returns a snapshot that has those figures and, of
-    /// all topics, only that one; the clients; and the nodes that have replied.
+    /// all topics, only that one; the clients; and the nodes that have not replied.
     pub async fn fetch(
         &self,
         topic: Option<&str>,
@@ -336,13 +342,14 @@ impl Monitor {
             total: replies.iter().map(|(_, reply)| reply.total).sum(),
             next,
         };
-        Ok((snapshot, list, replies.iter().map(|(node, _)| *node).collect()))
+        let silent = silent_nodes(snapshot.status(), &replies);
+        Ok((snapshot, list, silent))
     }
 
     /// A snapshot with the replies' figures. The table may lack them: an older report can arrive after a reply.
     async fn snapshot_of_topic(&self, topic: &str, replies: &[(NodeId, Reply)]) -> Result<Arc<Snapshot>, Error> {
         let leaders_group = newest_row(replies).map(|row| row.group);
-        let place = |status: &nsquorum_broker::ClusterStatus| {
+        let place = |status: &ClusterStatus| {
             status
                 .topics
                 .binary_search_by(|(name, _)| name.as_str().cmp(topic))
@@ -355,7 +362,7 @@ impl Monitor {
             status = self.gather().await?;
         }
         let restoring = status.restoring.iter().filter(|name| name.as_str() == topic);
-        let one = nsquorum_broker::ClusterStatus {
+        let one = ClusterStatus {
             few_copies: Vec::new(),
             topics: Vec::from_iter(place(&status).map(|place| status.topics[place].clone())),
             nodes: status.nodes.clone(),
@@ -368,6 +375,7 @@ impl Monitor {
         };
         let row_of = |(node, reply): &(NodeId, Reply)| Some((*node, reply.row.clone()?));
         let rows = replies.iter().filter_map(row_of).collect();
-        Ok(self.snapshot_with(Arc::new(one), rows).await)
+        let silent = silent_nodes(&one, replies);
+        Ok(self.snapshot_with(Arc::new(one), rows, silent).await)
     }
 }

@@ -256,11 +256,16 @@ impl Monitor {
 
     /// A snapshot with this status, and the figures as they are known now.
     pub async fn snapshot_of(&self, status: Arc<ClusterStatus>) -> Arc<Snapshot> {
-        self.snapshot_with(status, Vec::new()).await
+        self.snapshot_with(status, Vec::new(), Vec::new()).await
     }
 
-    /// The same, as if these nodes had just sent these rows. The node's own table does not change.
-    async fn snapshot_with(&self, status: Arc<ClusterStatus>, rows: Vec<(NodeId, TopicRow)>) -> Arc<Snapshot> {
+    /// A snapshot with the rows that nodes have just sent in reply. The node's own table does not change.
+    async fn snapshot_with(
+        &self,
+        status: Arc<ClusterStatus>,
+        rows: Vec<(NodeId, TopicRow)>,
+        silent: Vec<NodeId>,
+    ) -> Arc<Snapshot> {
         let this = self.clone();
         let make = move || {
             let (shared, now) = (&this.0, this.now());
@@ -282,6 +287,7 @@ impl Monitor {
                 lost_topics: metadata.lost_topics().iter().cloned().collect(),
                 health: shared.broker.health(),
                 table,
+                silent,
                 hosts: this.known_hosts(),
                 host_warnings: shared.broker.host_warnings(),
                 rival,

@@ -49,6 +49,8 @@ pub(crate) struct Sources {
     pub(crate) lost_topics: Vec<String>,
     pub(crate) health: Health,
     pub(crate) table: Table,
+    /// Nodes that have just been asked for their figures, and have not replied.
+    pub(crate) silent: Vec<NodeId>,
     pub(crate) hosts: Vec<KnownHost>,
     /// Empty unless this is a forwarding node.
     pub(crate) host_warnings: HostWarnings,
@@ -115,7 +117,8 @@ impl Snapshot {
                 .get(name.as_str())
                 .filter(|entry| entry.row.group == group.group.get());
             let is_current = entry.zip(group.leader).is_some_and(|(entry, leader)| {
-                table.is_current(entry, *now) && entry.row.figures.term >= leader.term.get()
+                let is_silent = sources.silent.contains(&entry.reporter);
+                !is_silent && table.is_current(entry, *now) && entry.row.figures.term >= leader.term.get()
             });
             let (entry, measured_at) = (entry.map(|entry| &**entry), entry.map(|entry| table.measured_at(entry)));
             let known = Known {
