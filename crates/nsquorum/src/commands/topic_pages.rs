@@ -1,4 +1,4 @@
-//! `nsquorum topic list` and `topic show`. Nodes without `/api/v1` tell no figures.
+//! `nsquorum topic list` and `topic show`.
 
 use std::collections::BTreeMap;
 
@@ -71,6 +71,10 @@ fn json_of(topic: &Topic, figures: Option<&v1::Topic>) -> Value {
     json
 }
 
+fn state_of(topic: &v1::Topic) -> String {
+    views::dated(topic.state, topic.current, topic.measured_at)
+}
+
 fn row(topic: &Topic, figures: Option<&v1::Topic>, names: &Names) -> [String; 8] {
     let group = &topic.group;
     let places = nodes_of(topic).into_iter().map(|node| names.of_node(node));
@@ -78,7 +82,7 @@ fn row(topic: &Topic, figures: Option<&v1::Topic>, names: &Names) -> [String; 8]
     let in_sync = figure(group.leader, |_| group.in_sync.to_string());
     [
         topic.name.clone(),
-        figure(figures, |figures| figures.state.to_string()),
+        figure(figures, state_of),
         or_dash(group.leader.map(|leader| names.of_node(leader))),
         format!("{in_sync}/{}", group.replication_factor),
         figure(figures.and_then(|figures| figures.waiting), number),
@@ -118,7 +122,7 @@ fn at_most(seconds: u64) -> String {
 fn page(detail: &TopicDetail) -> String {
     let topic = &detail.topic;
     let mut figures = vec![
-        ("state", topic.state.to_string()),
+        ("state", state_of(topic)),
         ("published/s", figure(topic.published_per_second, rate)),
         ("waiting", figure(topic.waiting, number)),
         ("oldest", figure(topic.oldest_seconds, duration)),

@@ -1,13 +1,21 @@
 //! Tables and pages that several commands show.
 
 use nsquorum_api::v1::{Channel, ChannelDetail, Client, MessageDetail, Node};
-use nsquorum_api::{Problem, SettingValues};
+use nsquorum_api::{Problem, SettingValues, Timestamp};
 use nsquorum_display::{Body, bytes, counted, duration, number, rate, shortened, visible};
 
 use super::output::{facts, figure, or_dash, paragraphs, table, time};
 
 /// Of what a client says of itself, in a table.
 const CELL_CHARS_MAX: usize = 40;
+
+/// The text, and the time of the metrics beside it if they are old.
+pub(super) fn dated(text: impl ToString, is_current: bool, measured_at: Option<Timestamp>) -> String {
+    match measured_at {
+        Some(measured) if !is_current => format!("{} (metrics from {})", text.to_string(), time(measured)),
+        _ => text.to_string(),
+    }
+}
 
 pub(super) fn channels(channels: &[Channel]) -> String {
     let headings = [
@@ -27,7 +35,7 @@ pub(super) fn channels(channels: &[Channel]) -> String {
         [
             channel.topic.clone(),
             channel.channel.clone(),
-            channel.state.to_string(),
+            dated(channel.state, channel.current, channel.measured_at),
             figure(channel.oldest_seconds, duration),
             figure(channel.waiting, number),
             figure(channel.in_flight, number),
@@ -79,14 +87,13 @@ pub(super) fn clients(clients: &[Client]) -> String {
 }
 
 pub(super) fn node_state(node: &Node) -> String {
-    if let Some(trouble) = nsquorum_api::v1::health_trouble(&node.health) {
-        return format!("{}, {trouble}", node.state);
-    }
-    match (node.leaving, node.draining) {
-        (true, _) => format!("{}, leaving", node.state),
-        (false, true) => format!("{}, draining", node.state),
-        (false, false) => node.state.to_string(),
-    }
+    let state = match nsquorum_api::v1::health_trouble(&node.health) {
+        Some(trouble) => format!("{}, {trouble}", node.state),
+        None if node.leaving => format!("{}, leaving", node.state),
+        None if node.draining => format!("{}, draining", node.state),
+        None => node.state.to_string(),
+    };
+    dated(state, node.current, node.measured_at)
 }
 
 pub(super) fn nodes(nodes: &[Node]) -> String {
@@ -163,7 +170,8 @@ pub(super) fn channel(detail: &ChannelDetail) -> String {
     ] {
         figures.extend(count.filter(|count| *count > 0).map(|count| (name, number(count))));
     }
-    let title = format!("channel {}/{}: {}", channel.topic, channel.channel, channel.state);
+    let state = dated(channel.state, channel.current, channel.measured_at);
+    let title = format!("channel {}/{}: {state}", channel.topic, channel.channel);
     paragraphs([
         visible(&title).into_owned(),
         problems(&detail.problems),
@@ -186,7 +194,7 @@ fn oldest_held(consumers: &[Client]) -> String {
 pub(super) fn disks(nodes: &[Node]) -> String {
     let row = |node: &Node| {
         [
-            node.node.name.clone(),
+            dated(&node.node.name, node.current, node.measured_at),
             figure(node.disk_free_bytes, bytes),
             node.disk_full_in_seconds
                 .map_or_else(|| "no forecast".to_owned(), duration),

@@ -17,6 +17,7 @@ mod many_topics;
 mod membership;
 mod new_channels;
 mod newcomer;
+mod old_metrics;
 mod partitions;
 mod power_loss;
 mod probes;

@@ -54,7 +54,7 @@ impl Figures {
         let mut lines = vec![visible(&verdict).into_owned()];
         lines.extend((!shown.is_empty()).then(|| views::problems(shown)));
         lines.extend((more > 0).then(|| format!("  … and {more} more; `nsquorum status` lists them")));
-        let sums = format!(
+        let mut sums = format!(
             "{}, {}: {} published/s, {} finished/s, {} waiting, {} dead",
             counted(totals.topics, "topic"),
             counted(totals.channels, "channel"),
@@ -63,6 +63,10 @@ impl Figures {
             figure(totals.waiting, number),
             figure(totals.dead, number),
         );
+        if totals.topics_unknown > 0 {
+            let lacking = counted(totals.topics_unknown, "topic");
+            sums += &format!("\nThe sums lack {lacking} without current metrics.");
+        }
         paragraphs([lines.join("\n"), sums, views::nodes(&self.overview.nodes)])
     }
 
