@@ -59,13 +59,13 @@ impl Admin {
             limit: Some(1000),
             ..GetClients::default()
         };
-        let (snapshot, mut clients, silent) = self.monitor.fetch(None, Some(query)).await?;
+        let (snapshot, mut clients, without_reply) = self.monitor.fetch(None, Some(query)).await?;
         let node = action.node.as_ref().map(|node| snapshot.node(node)).transpose()?;
         clients
             .items
             .retain(|client| client.address == *address && node.is_none_or(|node| node.node.id == client.node.id));
         match &clients.items[..] {
-            [] if silent.is_empty() => Err(ErrorCode::ClientNotFound.because("no client has this address and port")),
+            [] if without_reply.is_empty() => Err(ErrorCode::ClientNotFound.because("no client has this address and port")),
             [_, _, ..] => Err(invalid("several nodes have a client with this address: name the node")),
             [client] if action.dry_run || self.monitor.disconnect(client).await => {
                 let values = [

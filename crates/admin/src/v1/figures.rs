@@ -31,10 +31,10 @@ fn whole<T>(items: Vec<T>) -> List<T> {
     }
 }
 
-/// Names the nodes that have not replied as missing.
-fn origin_with(snapshot: &Snapshot, silent: &[NodeId]) -> Origin {
+/// The origin of an answer for which all nodes were asked.
+fn origin_with(snapshot: &Snapshot, without_reply: &[NodeId]) -> Origin {
     Origin {
-        missing_nodes: silent.iter().map(|node| snapshot.name_of(*node)).collect(),
+        missing_nodes: without_reply.iter().map(|node| snapshot.name_of(*node)).collect(),
         ..snapshot.origin()
     }
 }
@@ -140,8 +140,8 @@ impl Admin {
     }
 
     pub(super) async fn client_list(&self, query: GetClients, request: &Request) -> Result<Bytes, Error> {
-        let (snapshot, clients, silent) = self.fetch(query, request).await?;
-        Ok(answer(origin_with(&snapshot, &silent), clients))
+        let (snapshot, clients, without_reply) = self.fetch(query, request).await?;
+        Ok(answer(origin_with(&snapshot, &without_reply), clients))
     }
 
     pub(super) async fn settings_of(&self, topic: &str) -> Option<TopicSettings> {
@@ -166,7 +166,7 @@ impl Admin {
             ..GetClients::default()
         };
         let (fetched, settings) = tokio::join!(self.fetch(clients, request), self.settings_of(name));
-        let (snapshot, consumers, silent) = fetched?;
+        let (snapshot, consumers, without_reply) = fetched?;
         let (row, group) = snapshot.topic(name)?;
         let mut channels = match &channel {
             Some(channel) => snapshot
@@ -215,7 +215,7 @@ impl Admin {
             duplicates: snapshot.figures(name).and_then(|figures| figures.duplicates),
             problems: problems.take(DETAILS_MAX as usize).cloned().collect(),
         };
-        Ok((origin_with(&snapshot, &silent), detail))
+        Ok((origin_with(&snapshot, &without_reply), detail))
     }
 
     pub(super) async fn topic_detail(&self, query: GetTopic, request: &Request) -> Result<Bytes, Error> {

@@ -98,7 +98,7 @@ fn newest_row(replies: &[(NodeId, Reply)]) -> Option<&TopicRow> {
     rows.max_by_key(|row| (row.group, row.figures.term))
 }
 
-fn silent_nodes(status: &ClusterStatus, replies: &[(NodeId, Reply)]) -> Vec<NodeId> {
+fn nodes_without_reply(status: &ClusterStatus, replies: &[(NodeId, Reply)]) -> Vec<NodeId> {
     let has_replied = |node: &NodeId| replies.iter().any(|(from, _)| from == node);
     let nodes = status.nodes.iter().map(|node| node.node);
     nodes.filter(|node| !has_replied(node)).collect()
@@ -342,8 +342,8 @@ impl Monitor {
             total: replies.iter().map(|(_, reply)| reply.total).sum(),
             next,
         };
-        let silent = silent_nodes(snapshot.status(), &replies);
-        Ok((snapshot, list, silent))
+        let without_reply = nodes_without_reply(snapshot.status(), &replies);
+        Ok((snapshot, list, without_reply))
     }
 
     /// A snapshot with the replies' figures. The table may lack them: an older report can arrive after a reply.
@@ -375,7 +375,7 @@ impl Monitor {
         };
         let row_of = |(node, reply): &(NodeId, Reply)| Some((*node, reply.row.clone()?));
         let rows = replies.iter().filter_map(row_of).collect();
-        let silent = silent_nodes(&one, replies);
-        Ok(self.snapshot_with(Arc::new(one), rows, silent).await)
+        let without_reply = nodes_without_reply(&one, replies);
+        Ok(self.snapshot_with(Arc::new(one), rows, without_reply).await)
     }
 }

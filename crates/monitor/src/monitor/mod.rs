@@ -259,12 +259,12 @@ impl Monitor {
         self.snapshot_with(status, Vec::new(), Vec::new()).await
     }
 
-    /// A snapshot with the rows that nodes have just sent in reply. The node's own table does not change.
+    /// A snapshot after a question to all nodes, with the rows of their replies. The node's own table does not change.
     async fn snapshot_with(
         &self,
         status: Arc<ClusterStatus>,
         rows: Vec<(NodeId, TopicRow)>,
-        silent: Vec<NodeId>,
+        without_reply: Vec<NodeId>,
     ) -> Arc<Snapshot> {
         let this = self.clone();
         let make = move || {
@@ -287,7 +287,7 @@ impl Monitor {
                 lost_topics: metadata.lost_topics().iter().cloned().collect(),
                 health: shared.broker.health(),
                 table,
-                silent,
+                without_reply,
                 hosts: this.known_hosts(),
                 host_warnings: shared.broker.host_warnings(),
                 rival,

@@ -50,7 +50,7 @@ pub(crate) struct Sources {
     pub(crate) health: Health,
     pub(crate) table: Table,
     /// Nodes that have just been asked for their figures, and have not replied.
-    pub(crate) silent: Vec<NodeId>,
+    pub(crate) without_reply: Vec<NodeId>,
     pub(crate) hosts: Vec<KnownHost>,
     /// Empty unless this is a forwarding node.
     pub(crate) host_warnings: HostWarnings,
@@ -117,8 +117,8 @@ impl Snapshot {
                 .get(name.as_str())
                 .filter(|entry| entry.row.group == group.group.get());
             let is_current = entry.zip(group.leader).is_some_and(|(entry, leader)| {
-                let is_silent = sources.silent.contains(&entry.reporter);
-                !is_silent && table.is_current(entry, *now) && entry.row.figures.term >= leader.term.get()
+                let lacks_reply = sources.without_reply.contains(&entry.reporter);
+                !lacks_reply && table.is_current(entry, *now) && entry.row.figures.term >= leader.term.get()
             });
             let (entry, measured_at) = (entry.map(|entry| &**entry), entry.map(|entry| table.measured_at(entry)));
             let known = Known {

@@ -88,7 +88,7 @@ fn snapshot(status: ClusterStatus, table: Table, settings: Settings, seconds: u6
         lost_topics: Vec::new(),
         health: Health::Ok,
         table,
-        silent: Vec::new(),
+        without_reply: Vec::new(),
         hosts: Vec::new(),
         host_warnings: nsquorum_broker::HostWarnings::default(),
         rival: None,
@@ -177,19 +177,20 @@ fn what_no_leader_has_reported_is_unknown_and_no_problem() {
 }
 
 #[test]
-fn recent_figures_are_old_once_their_leader_has_not_replied() {
+fn figures_are_not_current_if_their_leader_has_not_replied() {
     let reported = after(1, backlog(1, false), Settings::default());
-    let with_silent = |node| {
+    let lacking = |node| {
         let sources = Sources {
-            silent: vec![NodeId::new(node)],
+            without_reply: vec![NodeId::new(node)],
             ..reported.sources.clone()
         };
         let snapshot = Snapshot::of(sources, |_| Arc::from([]));
         let (topic, channel) = (&snapshot.topics[0], &snapshot.channels[0]);
         (topic.current, topic.state, channel.current, channel.waiting)
     };
-    assert_eq!(with_silent(3), (true, TopicState::Ok, true, Some(5000)));
-    assert_eq!(with_silent(2), (false, TopicState::Unknown, false, Some(5000)));
+    let [leader, follower] = [2, 3];
+    assert_eq!(lacking(follower), (true, TopicState::Ok, true, Some(5000)));
+    assert_eq!(lacking(leader), (false, TopicState::Unknown, false, Some(5000)));
 }
 
 #[test]
