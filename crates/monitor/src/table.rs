@@ -152,7 +152,22 @@ impl Table {
         reported.map_or(entry.received.wall, |node| node.received.wall.max(entry.received.wall))
     }
 
+    /// Keeps the node's rows as they were at its last report. Its later reports do not vouch for them.
+    fn withdraw_rows_of(&mut self, node: NodeId, last_report: Timestamp) {
+        let is_led_there = |entry: &&mut Arc<Entry>| entry.reporter == node && entry.row.is_led;
+        for entry in self.topics.values_mut().filter(is_led_there).map(Arc::make_mut) {
+            entry.row.is_led = false;
+            entry.received.wall = entry.received.wall.max(last_report);
+        }
+    }
+
     pub(crate) fn take_report(&mut self, from: NodeId, report: Report, now: Now) {
+        // A node that has restarted does not know which rows it had sent.
+        if let Some(last) = self.nodes.get(&from)
+            && last.vitals.started_at != report.vitals.started_at
+        {
+            self.withdraw_rows_of(from, last.received.wall);
+        }
         // Before the node counts as current again: a row that follows a silence must not make a rate.
         report.rows.into_iter().for_each(|row| self.take_row(from, row, now));
         self.last_backup = self.last_backup.max(report.last_backup);
@@ -370,6 +385,21 @@ mod tests {
                 );
                 assert!(samples.0.len() <= 44);
             }
+        }
+    }
+
+    #[test]
+    fn the_reports_of_a_restarted_node_do_not_renew_the_rows_of_its_last_run() {
+        let mut table = Table::default();
+        report(&mut table, 1, 1, Some(5), 0);
+        report(&mut table, 1, 1, None, 2);
+        for seconds in [20, 22] {
+            let mut report = Report::default();
+            report.vitals.started_at = Some(at(19).wall);
+            table.take_report(NodeId::new(1), report, at(seconds));
+            let entry = &table.topics["orders"];
+            assert_eq!(table.measured_at(entry), at(2).wall);
+            assert!(!table.is_current(entry, at(seconds)));
         }
     }
 
