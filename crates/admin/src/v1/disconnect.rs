@@ -65,7 +65,9 @@ impl Admin {
             .items
             .retain(|client| client.address == *address && node.is_none_or(|node| node.node.id == client.node.id));
         match &clients.items[..] {
-            [] if without_reply.is_empty() => Err(ErrorCode::ClientNotFound.because("no client has this address and port")),
+            [] if without_reply.is_empty() => {
+                Err(ErrorCode::ClientNotFound.because("no client has this address and port"))
+            }
             [_, _, ..] => Err(invalid("several nodes have a client with this address: name the node")),
             [client] if action.dry_run || self.monitor.disconnect(client).await => {
                 let values = [

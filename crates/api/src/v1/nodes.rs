@@ -1,5 +1,6 @@
 //! The cluster and its nodes. A figure that is not known is `null`, never 0.
 
+use nsquorum_display::counted;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -139,6 +140,15 @@ pub struct Totals {
     pub dead: Option<u64>,
     /// Of the slowest node.
     pub publish_p99_seconds: Option<f64>,
+}
+
+impl Totals {
+    /// A sentence for people, if the figures of some topics are old or unknown.
+    pub fn caveat(&self) -> Option<String> {
+        let topics = counted(self.topics_unknown, "topic");
+        (self.topics_unknown > 0)
+            .then(|| format!("The metrics of {topics} are not current, so sums and lists may be incomplete."))
+    }
 }
 
 /// Whether all is well.

@@ -138,7 +138,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     let card = parts::filtered_list(context, list, &states, table);
     Ok(View::new(
         "Channels",
-        text("Each channel gets its own copy of a topic's messages."),
+        text("Each channel gets its own copy of a topic's messages.") + parts::caveat(context),
         vec![card],
     ))
 }

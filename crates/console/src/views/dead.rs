@@ -44,6 +44,9 @@ pub(super) fn channel_table(context: &Context<'_>, list: &[Channel]) -> Block {
         ];
         table.row(format!("{topic}/{name}"), row_class(channel.current), cells);
     }
+    if table.is_empty() && context.overview.totals.topics_unknown > 0 {
+        return Block::Row("bar", dim("No dead letter is known."));
+    }
     let sentence = "There are no dead letters. With a limit on its attempts, a channel sets failing messages aside:";
     Block::table_or_empty(table, sentence, "nsquorum channel set TOPIC CHANNEL max_attempts=30")
 }
@@ -60,7 +63,11 @@ pub(super) async fn channel_list(context: &Context<'_>) -> Result<View, Failure>
     let card = Block::untitled(vec![channel_table(context, &list.items), pager]);
     let lead = "Messages that have used up their attempts, or that a client has given up. They stay until they are \
                 redriven or discarded.";
-    Ok(View::new("Dead letters", text(lead), vec![card]))
+    Ok(View::new(
+        "Dead letters",
+        text(lead) + parts::caveat(context),
+        vec![card],
+    ))
 }
 
 pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {

@@ -50,13 +50,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         Block::Group("figures", figures),
         parts::chart(&history, Unit::Count, &[PUBLISHED, FINISHED]),
     ];
-    if totals.topics_unknown > 0 {
-        let lacking = counted(totals.topics_unknown, "topic");
-        flow.push(Block::Row(
-            "bar",
-            small(format!("The sums lack {lacking} without current figures.")),
-        ));
-    }
+    flow.extend(totals.caveat().map(|caveat| Block::Row("bar", small(caveat))));
     let summaries = overview.nodes.iter().map(|node| nodes::summary(context, node));
     let nodes = Block::Card("Nodes", nodes::last_backup(context).class("end"), summaries.collect());
     blocks.push(Block::Group("split", vec![Block::untitled(flow), nodes]));

@@ -56,6 +56,11 @@ pub(super) fn as_of(context: &Context<'_>, is_current: bool, time: Option<Timest
     Some(small(format!("as of {}", context.moment(time))))
 }
 
+/// For a list that is made from the topics' metrics.
+pub(super) fn caveat(context: &Context<'_>) -> Option<Line> {
+    context.overview.totals.caveat().map(bold)
+}
+
 pub(super) const fn row_class(is_current: bool) -> &'static str {
     if is_current { "" } else { "old" }
 }

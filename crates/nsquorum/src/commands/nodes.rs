@@ -198,7 +198,7 @@ fn page(node: &v1::Node) -> String {
     format!(
         "node {}: {}\n{}",
         visible(&node.node.name),
-        views::node_state(node),
+        views::dated(views::node_state(node), node.current, node.measured_at),
         facts(figures)
     )
 }

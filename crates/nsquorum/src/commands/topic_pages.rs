@@ -71,23 +71,20 @@ fn json_of(topic: &Topic, figures: Option<&v1::Topic>) -> Value {
     json
 }
 
-fn state_of(topic: &v1::Topic) -> String {
-    views::dated(topic.state, topic.current, topic.measured_at)
-}
-
 fn row(topic: &Topic, figures: Option<&v1::Topic>, names: &Names) -> [String; 8] {
     let group = &topic.group;
     let places = nodes_of(topic).into_iter().map(|node| names.of_node(node));
     let copies = describe_copies(topic, names).map(|copy| format!("({copy})"));
     let in_sync = figure(group.leader, |_| group.in_sync.to_string());
+    let current = figures.filter(|figures| figures.current);
     [
         topic.name.clone(),
-        figure(figures, state_of),
+        figure(figures, |figures| figures.state.to_string()),
         or_dash(group.leader.map(|leader| names.of_node(leader))),
         format!("{in_sync}/{}", group.replication_factor),
-        figure(figures.and_then(|figures| figures.waiting), number),
-        figure(figures.and_then(|figures| figures.oldest_seconds), duration),
-        figure(figures.and_then(|figures| figures.bytes), bytes),
+        figure(current.and_then(|figures| figures.waiting), number),
+        figure(current.and_then(|figures| figures.oldest_seconds), duration),
+        figure(current.and_then(|figures| figures.bytes), bytes),
         places.chain(copies).collect::<Vec<_>>().join(" "),
     ]
 }
@@ -122,7 +119,7 @@ fn at_most(seconds: u64) -> String {
 fn page(detail: &TopicDetail) -> String {
     let topic = &detail.topic;
     let mut figures = vec![
-        ("state", state_of(topic)),
+        ("state", views::dated(topic.state, topic.current, topic.measured_at)),
         ("published/s", figure(topic.published_per_second, rate)),
         ("waiting", figure(topic.waiting, number)),
         ("oldest", figure(topic.oldest_seconds, duration)),

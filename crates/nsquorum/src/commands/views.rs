@@ -4,16 +4,25 @@ use nsquorum_api::v1::{Channel, ChannelDetail, Client, MessageDetail, Node};
 use nsquorum_api::{Problem, SettingValues, Timestamp};
 use nsquorum_display::{Body, bytes, counted, duration, number, rate, shortened, visible};
 
-use super::output::{facts, figure, or_dash, paragraphs, table, time};
+use super::output::{UNKNOWN, facts, figure, or_dash, paragraphs, table, time};
 
 /// Of what a client says of itself, in a table.
 const CELL_CHARS_MAX: usize = 40;
 
-/// The text, and the time of the metrics beside it if they are old.
-pub(super) fn dated(text: impl ToString, is_current: bool, measured_at: Option<Timestamp>) -> String {
+/// A state for a page. Appends `(metrics from TIME)` if the page's metrics are old.
+pub(super) fn dated(state: impl ToString, is_current: bool, measured_at: Option<Timestamp>) -> String {
     match measured_at {
-        Some(measured) if !is_current => format!("{} (metrics from {})", text.to_string(), time(measured)),
-        _ => text.to_string(),
+        Some(measured) if !is_current => format!("{} (metrics from {})", state.to_string(), time(measured)),
+        _ => state.to_string(),
+    }
+}
+
+/// A metric for a table, which has no room for times. An old value is shown as unknown.
+pub(super) fn metric<T>(is_current: bool, value: Option<T>, form: impl FnOnce(T) -> String) -> String {
+    if is_current {
+        figure(value, form)
+    } else {
+        UNKNOWN.to_owned()
     }
 }
 
@@ -35,13 +44,13 @@ pub(super) fn channels(channels: &[Channel]) -> String {
         [
             channel.topic.clone(),
             channel.channel.clone(),
-            dated(channel.state, channel.current, channel.measured_at),
-            figure(channel.oldest_seconds, duration),
-            figure(channel.waiting, number),
-            figure(channel.in_flight, number),
-            figure(channel.deferred, number),
-            figure(channel.dead, number),
-            figure(channel.consumers, number),
+            channel.state.to_string(),
+            metric(channel.current, channel.oldest_seconds, duration),
+            metric(channel.current, channel.waiting, number),
+            metric(channel.current, channel.in_flight, number),
+            metric(channel.current, channel.deferred, number),
+            metric(channel.current, channel.dead, number),
+            metric(channel.current, channel.consumers, number),
             figure(channel.finished_per_second, rate),
             or_dash(channel.done_in_seconds.map(duration)),
         ]
@@ -87,13 +96,12 @@ pub(super) fn clients(clients: &[Client]) -> String {
 }
 
 pub(super) fn node_state(node: &Node) -> String {
-    let state = match nsquorum_api::v1::health_trouble(&node.health) {
+    match nsquorum_api::v1::health_trouble(&node.health) {
         Some(trouble) => format!("{}, {trouble}", node.state),
         None if node.leaving => format!("{}, leaving", node.state),
         None if node.draining => format!("{}, draining", node.state),
         None => node.state.to_string(),
-    };
-    dated(state, node.current, node.measured_at)
+    }
 }
 
 pub(super) fn nodes(nodes: &[Node]) -> String {
@@ -113,10 +121,10 @@ pub(super) fn nodes(nodes: &[Node]) -> String {
             node_state(node),
             number(node.leads),
             number(node.replicas),
-            figure(node.disk_free_bytes, bytes),
-            figure(node.sync_p99_seconds, duration),
-            figure(node.connections, number),
-            figure(node.memory_bytes, bytes),
+            metric(node.current, node.disk_free_bytes, bytes),
+            metric(node.current, node.sync_p99_seconds, duration),
+            metric(node.current, node.connections, number),
+            metric(node.current, node.memory_bytes, bytes),
         ]
     };
     table(headings, nodes.iter().map(row))
@@ -194,8 +202,8 @@ fn oldest_held(consumers: &[Client]) -> String {
 pub(super) fn disks(nodes: &[Node]) -> String {
     let row = |node: &Node| {
         [
-            dated(&node.node.name, node.current, node.measured_at),
-            figure(node.disk_free_bytes, bytes),
+            node.node.name.clone(),
+            metric(node.current, node.disk_free_bytes, bytes),
             node.disk_full_in_seconds
                 .map_or_else(|| "no forecast".to_owned(), duration),
         ]

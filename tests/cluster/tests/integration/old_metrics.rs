@@ -1,4 +1,4 @@
-//! Commands and the API say when the metrics that they show are old.
+//! Commands, the console and the API never show old metrics as current.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::path::Path;
@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use crate::incomplete_backup::keep_one_replica;
 
-/// For hanging, not for slowness.
+/// Only catches a hang.
 const DEADLINE: Duration = Duration::from_secs(60);
-const DATED: &str = " (metrics from 20";
+const CAVEAT: &str = "The metrics of 1 topic are not current";
 
 /// A cluster whose topic has one replica, and the place of the node that has it.
 async fn fleet_with_one_replica() -> (Fleet, usize) {
@@ -36,35 +36,42 @@ async fn until_printed(address: &str, command: &[&str], holds: impl Fn(&str) -> 
     }
 }
 
+/// The last cells of the table's row that begins with `first`.
+fn last_cells<'a>(page: &'a str, first: &str, count: usize) -> Vec<&'a str> {
+    let row = page.lines().rfind(|line| line.starts_with(first)).unwrap_or_default();
+    let cells: Vec<&str> = row.split_whitespace().collect();
+    cells[cells.len().saturating_sub(count)..].to_vec()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_date_the_last_metrics_of_a_node_that_is_gone() {
+async fn tables_hide_and_pages_date_the_last_metrics_of_a_node_that_is_gone() {
     let (mut fleet, holder) = fleet_with_one_replica().await;
     let asked = fleet.nodes[(holder + 1) % 3].place().http();
-    let node = fleet.nodes[holder].status().await.unwrap()["asked"]["node"].to_string();
+    // Nodes that share a host name are named by their ids.
+    let name: &str = &fleet.nodes[holder].status().await.unwrap()["asked"]["node"].to_string();
     until_printed(&asked, &["top"], |page| {
-        page.contains("keeps_up") && !page.contains(DATED) && !page.contains("The sums lack")
+        let has_metrics = page.contains("keeps_up") && last_cells(page, name, 1) == ["MiB"];
+        has_metrics && !page.contains(CAVEAT)
     })
     .await;
 
     fleet.nodes[holder].kill().unwrap();
-    let leaderless = format!("no_leader{DATED}");
-    for command in [
-        &["topic", "list"][..],
-        &["channel", "list"],
-        &["channel", "show", TOPIC, "c"],
-    ] {
-        until_printed(&asked, command, |page| page.contains(&leaderless)).await;
-    }
-    until_printed(&asked, &["node", "show", &node], |page| page.contains(DATED)).await;
-    until_printed(&asked, &["topic", "list", "--sort", "bytes"], |page| {
-        let disks = page.split_once("DISK FREE");
-        disks.is_some_and(|(_, disks)| disks.matches(DATED).count() == 1)
-    })
-    .await;
     until_printed(&asked, &["top"], |page| {
-        page.matches(DATED).count() == 2 && page.contains("The sums lack 1 topic without current metrics.")
+        let hides_channel = last_cells(page, TOPIC, 9).join(" ") == "no_leader ? ? ? ? ? ? ? -";
+        hides_channel && last_cells(page, name, 4) == ["?"; 4] && page.contains(CAVEAT)
     })
     .await;
+    until_printed(&asked, &["topic", "list", "--sort", "bytes"], |page| {
+        last_cells(page, TOPIC, 4) == ["?", "?", "?", name] && last_cells(page, name, 3) == ["?", "no", "forecast"]
+    })
+    .await;
+    for command in [&["channel", "show", TOPIC, "c"][..], &["node", "show", name]] {
+        until_printed(&asked, command, |page| page.contains(" (metrics from 20")).await;
+    }
+    for view in ["", "channels", "dead"] {
+        let page = get(&asked, &format!("/console/{view}")).await.unwrap().text;
+        assert!(page.contains(CAVEAT) && !page.contains("There are no dead"), "{page}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,7 +83,7 @@ async fn a_topic_is_not_current_in_an_answer_that_lacks_its_leader() {
     let is_current = async || Ok(detail().await["topic"]["current"] == true);
     until("the leader replies", DEADLINE, is_current).await.unwrap();
 
-    // The leader misses the question, and is back in time for the asked node's survey of the cluster.
+    // The leader misses the question, and wakes before the asked node sees it as down.
     let leader = &fleet.nodes[holder];
     let missed = until("the leader's reply is late", DEADLINE, async || {
         leader.pause()?;

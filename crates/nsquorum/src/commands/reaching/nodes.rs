@@ -116,7 +116,7 @@ impl Nodes {
         let missing = answer.origin.missing_nodes.iter().map(|node| visible(&node.name));
         let missing = missing.collect::<Vec<_>>().join(", ");
         if !missing.is_empty() {
-            complain(&format!("the answer lacks the metrics of {missing}"));
+            complain(&format!("the answer lacks current metrics of {missing}"));
         }
         Ok(answer.content)
     }

@@ -1,7 +1,7 @@
 //! What `top` shows, and what its keys do.
 
 use nsquorum_api::v1::{Channel, ChannelDetail, List, Overview, Sort};
-use nsquorum_display::{counted, number, rate, visible};
+use nsquorum_display::{counted, number, rate, shortened, visible};
 use ratatui::Frame;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use ratatui::layout::{Constraint, Layout};
@@ -54,7 +54,7 @@ impl Figures {
         let mut lines = vec![visible(&verdict).into_owned()];
         lines.extend((!shown.is_empty()).then(|| views::problems(shown)));
         lines.extend((more > 0).then(|| format!("  … and {more} more; `nsquorum status` lists them")));
-        let mut sums = format!(
+        let sums = format!(
             "{}, {}: {} published/s, {} finished/s, {} waiting, {} dead",
             counted(totals.topics, "topic"),
             counted(totals.channels, "channel"),
@@ -63,11 +63,8 @@ impl Figures {
             figure(totals.waiting, number),
             figure(totals.dead, number),
         );
-        if totals.topics_unknown > 0 {
-            let lacking = counted(totals.topics_unknown, "topic");
-            sums += &format!("\nThe sums lack {lacking} without current metrics.");
-        }
-        paragraphs([lines.join("\n"), sums, views::nodes(&self.overview.nodes)])
+        let caveat = totals.caveat().unwrap_or_default();
+        paragraphs([lines.join("\n"), sums, caveat, views::nodes(&self.overview.nodes)])
     }
 
     /// The page for a pipe.
@@ -160,8 +157,8 @@ impl Screen {
             return frame.render_widget(text.wrap(widgets::Wrap { trim: false }), page);
         }
         let channels = views::channels(&figures.channels.items);
-        let mut rows = channels.lines();
-        let mut head = Text::from(figures.head());
+        let mut rows = channels.lines().map(|line| fitted(line, page.width));
+        let mut head: Text<'_> = figures.head().lines().map(|line| fitted(line, page.width)).collect();
         if let Some(verdict) = head.lines.first_mut() {
             verdict.style = Style::new().bold();
         }
@@ -184,6 +181,15 @@ impl Screen {
     }
 }
 
+/// A line that is too long ends with a sign, so that nobody reads the first digits of a number as the number.
+fn fitted(line: &str, width: u16) -> String {
+    let width = usize::from(width);
+    if line.chars().count() <= width {
+        return line.to_owned();
+    }
+    shortened(line, width.saturating_sub(1)).into_owned()
+}
+
 fn name_of(channel: &Channel) -> (String, String) {
     (channel.topic.clone(), channel.channel.clone())
 }
@@ -191,6 +197,12 @@ fn name_of(channel: &Channel) -> (String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_number_that_the_screen_cuts_is_marked() {
+        assert_eq!(fitted("billing  12,345", 15), "billing  12,345");
+        assert_eq!(fitted("billing  12,345", 14), "billing  12,3…");
+    }
 
     #[test]
     fn letters_are_commands_unless_a_filter_is_typed() {
