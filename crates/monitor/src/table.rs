@@ -152,21 +152,29 @@ impl Table {
         reported.map_or(entry.received.wall, |node| node.received.wall.max(entry.received.wall))
     }
 
-    /// Keeps the node's rows as they were at its last report. Its later reports do not vouch for them.
-    fn withdraw_rows_of(&mut self, node: NodeId, last_report: Timestamp) {
+    /// Dates the topic's row at its node's last report, so that later reports do not renew it.
+    fn mark_old(&mut self, topic: &str, node: NodeId) {
         let is_led_there = |entry: &&mut Arc<Entry>| entry.reporter == node && entry.row.is_led;
-        for entry in self.topics.values_mut().filter(is_led_there).map(Arc::make_mut) {
-            entry.row.is_led = false;
-            entry.received.wall = entry.received.wall.max(last_report);
+        let Some(entry) = self.topics.get_mut(topic).filter(is_led_there).map(Arc::make_mut) else {
+            return;
+        };
+        entry.row.is_led = false;
+        if let Some(report) = self
+            .nodes
+            .get(&node)
+            .filter(|report| report.received.at > entry.received.at)
+        {
+            entry.received = report.received;
         }
     }
 
     pub(crate) fn take_report(&mut self, from: NodeId, report: Report, now: Now) {
-        // A node that has restarted does not know which rows it had sent.
-        if let Some(last) = self.nodes.get(&from)
-            && last.vitals.started_at != report.vitals.started_at
-        {
-            self.withdraw_rows_of(from, last.received.wall);
+        // A restarted node never takes back the rows of its last run, so its reports must not renew them.
+        let last = self.nodes.get(&from);
+        if last.is_some_and(|last| last.vitals.started_at != report.vitals.started_at) {
+            for topic in Vec::from_iter(self.topics.keys().cloned()) {
+                self.mark_old(&topic, from);
+            }
         }
         // Before the node counts as current again: a row that follows a silence must not make a rate.
         report.rows.into_iter().for_each(|row| self.take_row(from, row, now));
@@ -199,6 +207,10 @@ impl Table {
         let old = self.topics.get(row.topic.as_str());
         if old.is_some_and(|old| (old.row.group, old.row.figures.term) > (row.group, row.figures.term)) {
             return;
+        }
+        // A former leader sends its last row over each new link, and the row does not say how old it is.
+        if !row.is_led {
+            return self.mark_old(&row.topic, from);
         }
         let is_recent = |old: &&Arc<Entry>| self.is_current(old, now) || now.at.since(old.received.at) < CURRENT_FOR;
         let old = old.filter(|old| old.row.group == row.group).filter(is_recent);
@@ -401,6 +413,30 @@ mod tests {
             assert_eq!(table.measured_at(entry), at(2).wall);
             assert!(!table.is_current(entry, at(seconds)));
         }
+    }
+
+    #[test]
+    fn the_row_of_a_former_leader_keeps_its_time_however_often_it_is_sent() {
+        let mut table = Table::default();
+        report(&mut table, 1, 1, Some(5), 0);
+        report(&mut table, 1, 1, None, 2);
+        let last_row = TopicRow {
+            is_led: false,
+            ..table.topics["orders"].row.clone()
+        };
+        let last_report = Report {
+            rows: vec![last_row],
+            ..Report::default()
+        };
+        for seconds in [4, 30] {
+            table.take_report(NodeId::new(1), last_report.clone(), at(seconds));
+            let entry = &table.topics["orders"];
+            assert_eq!(table.measured_at(entry), at(2).wall);
+            assert!(!table.is_current(entry, at(seconds)));
+        }
+        let mut of_restarted_peer = Table::default();
+        of_restarted_peer.take_report(NodeId::new(1), last_report, at(40));
+        assert!(of_restarted_peer.topics.is_empty());
     }
 
     #[test]
