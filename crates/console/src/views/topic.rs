@@ -168,7 +168,12 @@ fn channel_card(context: &Context<'_>, detail: &TopicDetail) -> Block {
         }
     }
     let command = format!("nsquorum channel create {} NAME", shell_word(&detail.topic.topic));
-    let table = Block::table_or_empty(table, "Messages wait in the topic until it has a channel:", &command);
+    let sentence = if detail.topic.current {
+        "Messages wait in the topic until it has a channel:"
+    } else {
+        "No channel is known, because the topic's metrics are not current. This would create one:"
+    };
+    let table = Block::table_or_empty(table, sentence, &command);
     Block::Group("card bare", vec![table])
 }
 

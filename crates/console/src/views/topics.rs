@@ -74,14 +74,11 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     );
     let card = parts::filtered_list(context, list, &states, table);
     let totals = &context.overview.totals;
-    let lead = format!(
-        "{} with {}.",
-        counted(totals.topics, "topic"),
-        counted(totals.channels, "channel")
-    );
+    let topics = counted(totals.topics, "topic");
+    let lead = format!("{topics} with {}.", counted(totals.channels, "channel"));
     Ok(View {
         tools: link(href("channels", &[]), text("All channels")).class("btn")
             + context.action("Create topic…", ActionKind::CreateTopic, &[]),
-        ..View::new("Topics", text(lead), vec![card])
+        ..View::new("Topics", text(lead) + parts::caveat(context), vec![card])
     })
 }

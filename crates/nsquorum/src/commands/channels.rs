@@ -125,7 +125,11 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
                 sort: Some(sort),
                 ..GetChannels::default()
             };
-            common.list(&common.nodes()?.list(page).await?, "no such channels", views::channels)
+            common.list(
+                &common.nodes()?.list(page).await?,
+                "no such channel is known",
+                views::channels,
+            )
         }
         ChannelCommand::Show { topic, channel, common } => {
             let (topic, channel) = (topic.to_string(), channel.to_string());

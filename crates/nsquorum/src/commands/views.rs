@@ -17,8 +17,8 @@ pub(super) fn dated(state: impl ToString, is_current: bool, measured_at: Option<
     }
 }
 
-/// A metric for a table, which has no room for times. An old value is shown as unknown.
-pub(super) fn metric<T>(is_current: bool, value: Option<T>, form: impl FnOnce(T) -> String) -> String {
+/// A figure for a table, which has no room for times. An old value is shown as unknown.
+fn if_current<T>(is_current: bool, value: Option<T>, form: impl FnOnce(T) -> String) -> String {
     if is_current {
         figure(value, form)
     } else {
@@ -45,12 +45,12 @@ pub(super) fn channels(channels: &[Channel]) -> String {
             channel.topic.clone(),
             channel.channel.clone(),
             channel.state.to_string(),
-            metric(channel.current, channel.oldest_seconds, duration),
-            metric(channel.current, channel.waiting, number),
-            metric(channel.current, channel.in_flight, number),
-            metric(channel.current, channel.deferred, number),
-            metric(channel.current, channel.dead, number),
-            metric(channel.current, channel.consumers, number),
+            if_current(channel.current, channel.oldest_seconds, duration),
+            if_current(channel.current, channel.waiting, number),
+            if_current(channel.current, channel.in_flight, number),
+            if_current(channel.current, channel.deferred, number),
+            if_current(channel.current, channel.dead, number),
+            if_current(channel.current, channel.consumers, number),
             figure(channel.finished_per_second, rate),
             or_dash(channel.done_in_seconds.map(duration)),
         ]
@@ -121,10 +121,10 @@ pub(super) fn nodes(nodes: &[Node]) -> String {
             node_state(node),
             number(node.leads),
             number(node.replicas),
-            metric(node.current, node.disk_free_bytes, bytes),
-            metric(node.current, node.sync_p99_seconds, duration),
-            metric(node.current, node.connections, number),
-            metric(node.current, node.memory_bytes, bytes),
+            if_current(node.current, node.disk_free_bytes, bytes),
+            if_current(node.current, node.sync_p99_seconds, duration),
+            if_current(node.current, node.connections, number),
+            if_current(node.current, node.memory_bytes, bytes),
         ]
     };
     table(headings, nodes.iter().map(row))
@@ -203,7 +203,7 @@ pub(super) fn disks(nodes: &[Node]) -> String {
     let row = |node: &Node| {
         [
             node.node.name.clone(),
-            metric(node.current, node.disk_free_bytes, bytes),
+            if_current(node.current, node.disk_free_bytes, bytes),
             node.disk_full_in_seconds
                 .map_or_else(|| "no forecast".to_owned(), duration),
         ]

@@ -9,6 +9,7 @@ use nsquorum_node_tests::{Disk, Named, get, until};
 use serde_json::Value;
 
 use crate::incomplete_backup::keep_one_replica;
+use crate::probes::until_answers;
 
 /// Only catches a hang.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -68,10 +69,19 @@ async fn tables_hide_and_pages_date_the_last_metrics_of_a_node_that_is_gone() {
     for command in [&["channel", "show", TOPIC, "c"][..], &["node", "show", name]] {
         until_printed(&asked, command, |page| page.contains(" (metrics from 20")).await;
     }
-    for view in ["", "channels", "dead"] {
+    for view in ["", "topics", "channels", "dead"] {
         let page = get(&asked, &format!("/console/{view}")).await.unwrap().text;
         assert!(page.contains(CAVEAT) && !page.contains("There are no dead"), "{page}");
     }
+
+    // A restart makes the asked node forget the topic's channel.
+    let restarted = &mut fleet.nodes[(holder + 1) % 3];
+    restarted.kill().unwrap();
+    restarted.start().unwrap();
+    let path = format!("/console/topic?topic={TOPIC}");
+    until_answers(restarted, &path, 200).await;
+    let page = get(&asked, &path).await.unwrap().text;
+    assert!(!page.contains("until it has a channel"), "{page}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
