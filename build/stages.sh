@@ -274,7 +274,7 @@ heavy_node_tests='test(/^(connections|damage|disk_errors|disk_full|greedy_client
     | test(/^machines::(the_only_seed_rejoins|a_script_on_a_terminal|seeds_that_wait)/)
     | test(/^(names::lookupds_statsd|power_cut::a_deferral_is_not_shortened)/)'
 heavy_cluster_tests='test(/^(deferred|disasters|guarantee_costs|large_topic|leader_death|many_topics|membership)::/)
-    | test(/^(new_channels|partitions|probes|quorum_loss|retained|rolling|upgrade)::/)
+    | test(/^(new_channels|old_metrics|partitions|probes|quorum_loss|retained|rolling|upgrade)::/)
     | test(/^(discovery::dead_nodes|lost_data::a_node_that_comes|lost_majority::a_survivor_that_had)/)
     | test(/^(power_loss::.*(at_once|in_turn)$|repair::a_node_with_a_damaged_table|stops::a_second_stop)/)'
 
