@@ -185,7 +185,8 @@ fn figures_are_not_current_if_their_leader_has_not_replied() {
             ..reported.sources.clone()
         };
         let snapshot = Snapshot::of(sources, |_| Arc::from([]));
-        let (topic, channel) = (&snapshot.topics[0], &snapshot.channels[0]);
+        let topic = &snapshot.topics[0];
+        let channel = &snapshot.channels[0];
         (topic.current, topic.state, channel.current, channel.waiting)
     };
     let [leader, follower] = [2, 3];

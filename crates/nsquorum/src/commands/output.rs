@@ -7,7 +7,7 @@ use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Table};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use nsquorum_api::Timestamp;
-use nsquorum_display::{visible, visible_json};
+use nsquorum_display::{shortened, visible, visible_json};
 use nsquorum_node::process::complaint::complain;
 use serde::Serialize;
 
@@ -114,6 +114,16 @@ pub(super) fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
+/// The visible text in at most `width` characters. It ends with `…` if there was more, so that nobody reads the first
+/// digits of a number as the number.
+pub(super) fn cut(text: &str, width: usize) -> String {
+    let text = visible(text);
+    if text.chars().count() <= width {
+        return text.into_owned();
+    }
+    shortened(&text, width.saturating_sub(1)).into_owned()
+}
+
 /// To the second.
 pub(super) fn time(time: Timestamp) -> String {
     format!("{:.19}Z", time.to_string())
@@ -129,6 +139,12 @@ pub(super) fn progress_bar() -> ProgressBar {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_number_that_the_screen_cuts_is_marked() {
+        assert_eq!(cut("billing  12,345", 15), "billing  12,345");
+        assert_eq!(cut("billing  12,345", 14), "billing  12,3…");
+    }
 
     #[test]
     fn cells_stay_text_on_one_line() {

@@ -8,6 +8,7 @@ use nsquorum_api::{Problem, State};
 use nsquorum_display::{counted, visible};
 
 use super::names::Names;
+use crate::commands::output::cut;
 use crate::commands::typed::now;
 
 /// Topics without problems that are listed unless all are asked for.
@@ -124,16 +125,6 @@ fn wrap(text: &mut String, problem: &str) {
         line.push_str(word);
     }
     _ = writeln!(text, "{line}");
-}
-
-/// At most so many characters, and a sign that there were more.
-fn cut(text: &str, width: usize) -> String {
-    let text = visible(text);
-    if text.chars().count() <= width {
-        return text.into_owned();
-    }
-    let kept: String = text.chars().take(width - 1).collect();
-    format!("{kept}…")
 }
 
 fn line_of(node: &Node, names: &Names, leads: usize) -> String {

@@ -1,7 +1,7 @@
 //! What `top` shows, and what its keys do.
 
 use nsquorum_api::v1::{Channel, ChannelDetail, List, Overview, Sort};
-use nsquorum_display::{counted, number, rate, shortened, visible};
+use nsquorum_display::{counted, number, rate, visible};
 use ratatui::Frame;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use ratatui::layout::{Constraint, Layout};
@@ -9,7 +9,7 @@ use ratatui::style::{Style, Stylize as _};
 use ratatui::text::{Line, Text};
 use ratatui::widgets::{self, ListState, Paragraph};
 
-use crate::commands::output::{figure, paragraphs};
+use crate::commands::output::{cut, figure, paragraphs};
 use crate::commands::views;
 
 /// The channels need the rest of the screen.
@@ -157,8 +157,12 @@ impl Screen {
             return frame.render_widget(text.wrap(widgets::Wrap { trim: false }), page);
         }
         let channels = views::channels(&figures.channels.items);
-        let mut rows = channels.lines().map(|line| fitted(line, page.width));
-        let mut head: Text<'_> = figures.head().lines().map(|line| fitted(line, page.width)).collect();
+        let mut rows = channels.lines().map(|line| cut(line, page.width.into()));
+        let mut head: Text<'_> = figures
+            .head()
+            .lines()
+            .map(|line| cut(line, page.width.into()))
+            .collect();
         if let Some(verdict) = head.lines.first_mut() {
             verdict.style = Style::new().bold();
         }
@@ -181,15 +185,6 @@ impl Screen {
     }
 }
 
-/// A line that is too long ends with a sign, so that nobody reads the first digits of a number as the number.
-fn fitted(line: &str, width: u16) -> String {
-    let width = usize::from(width);
-    if line.chars().count() <= width {
-        return line.to_owned();
-    }
-    shortened(line, width.saturating_sub(1)).into_owned()
-}
-
 fn name_of(channel: &Channel) -> (String, String) {
     (channel.topic.clone(), channel.channel.clone())
 }
@@ -197,12 +192,6 @@ fn name_of(channel: &Channel) -> (String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_number_that_the_screen_cuts_is_marked() {
-        assert_eq!(fitted("billing  12,345", 15), "billing  12,345");
-        assert_eq!(fitted("billing  12,345", 14), "billing  12,3…");
-    }
 
     #[test]
     fn letters_are_commands_unless_a_filter_is_typed() {
