@@ -116,7 +116,9 @@ line_invoices() { examples/invoices/run --count 5000; }
 line_ledger() { examples/ledger/tests/run --count 200000; }
 line_libraries() {
     tests/run tests/clients prove_manual
-    with_previous_release tests/run tests/clients prove_old_release
+    # These libraries against the previous release's program.
+    earlier=${NSQUORUM_OTHER_BINARY:-$(previous_release)}
+    NSQUORUM_BIN=$earlier tests/run tests/clients test_publishing test_leases test_rounds
     # The previous release's libraries, in that release's own scenes, against this program.
     tree="$(mktemp -d "$work/libraries-XXXXXX")"
     trap 'rm -rf "$tree"' EXIT

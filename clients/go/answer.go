@@ -11,7 +11,6 @@ import (
 // A channelAnswer is the body of an answer of /receive or /settle.
 type channelAnswer struct {
 	Messages []delivery
-	Durable  bool
 	Prefetch bool
 	Results  []string
 	Cut      []struct {

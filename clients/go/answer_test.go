@@ -16,7 +16,7 @@ func TestAnAnswerIsReadAsByThePackageJSON(t *testing.T) {
 		`{"body":"YQ"}`,
 		`{"body":"YQ==`,
 	} {
-		text := []byte(`{"messages":[` + messages + `],"durable":true}`)
+		text := []byte(`{"messages":[` + messages + `],"prefetch":true}`)
 		var expected channelAnswer
 		expectedErr := json.Unmarshal(text, &expected)
 		found, err := parseAnswer(text)

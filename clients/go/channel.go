@@ -19,8 +19,6 @@ const (
 	settleTimeout     = time.Minute
 	lastReportTimeout = time.Second
 	advisedSettings   = "http_receive=on max_attempts=30"
-	// The least time that a node lets a message wait after the action later.
-	laterDelayMin = time.Second
 )
 
 // An item asks a node to do one thing with one delivery.
@@ -42,8 +40,8 @@ type channel struct {
 	contact               *contact
 	// It is not the client's budget, because failing publishes must not cost a lease.
 	budget budget
-	// Whether the latest poll's leases are in the log. Only such a node takes results together with a poll.
-	isDurable atomic.Bool
+	// It is false from a failed poll with results until the next answered poll. Meanwhile results travel alone.
+	takesResultsWithPolls atomic.Bool
 	// Whether the latest answer with messages has allowed the worker to fetch ahead.
 	allowsPrefetch atomic.Bool
 	// The nanoseconds of the latest answered request with results.
@@ -87,7 +85,7 @@ func (c *channel) finishAndReceive(ctx context.Context, items []item, count int)
 	defer cancel()
 	answer, err := c.ask(limited, call, items, count)
 	if err != nil {
-		c.isDurable.Store(false)
+		c.takesResultsWithPolls.Store(false)
 		c.settle(ctx, items)
 	}
 	c.warnOfLost(items, answer)
@@ -107,14 +105,6 @@ func (c *channel) settle(ctx context.Context, items []item) {
 	case isRefused(err) && items[0].Action == "bury":
 		c.log.Error("cannot bury a message, so it is retried", "id", items[0].job.identity.id, "error", err)
 		items[0].Action = "retry"
-		c.settle(ctx, items)
-	case isRefused(err) && items[0].Action == "later":
-		// A node of 0.6.0 lacks this action.
-		c.log.Error("cannot put back a message, so it is retried", "id", items[0].job.identity.id, "error", err)
-		items[0].Action = "retry"
-		if delay, _ := time.ParseDuration(items[0].Delay); delay < laterDelayMin {
-			items[0].Delay = durationText(laterDelayMin)
-		}
 		c.settle(ctx, items)
 	default:
 		c.log.Error("cannot settle messages, which may repeat", "count", len(items), "error", err)
@@ -169,7 +159,7 @@ func (c *channel) ask(ctx context.Context, call *call, items []item, count int) 
 		return nil
 	})
 	if err == nil && count > 0 {
-		c.isDurable.Store(result.Durable)
+		c.takesResultsWithPolls.Store(true)
 	}
 	if len(result.Messages) > 0 {
 		c.allowsPrefetch.Store(result.Prefetch)

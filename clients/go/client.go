@@ -7,7 +7,6 @@ package nsquorum
 import (
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 )
 
@@ -46,7 +45,6 @@ type Client struct {
 	timeout time.Duration
 	tracer  Tracer
 	budget  budget
-	warning sync.Once
 }
 
 // NewClient checks the settings and reads their files. The client connects at its first request.

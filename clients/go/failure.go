@@ -87,9 +87,6 @@ func failureOfResponse(path string, answer *response) *failure {
 	}
 	kind := unknown
 	switch {
-	case body.Message == "NOT_FOUND" && path == publishPath:
-		kind = notStored
-		body.Detail = "the node is too old for this library: upgrade the cluster"
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		kind = denied
 	case status >= 400 && status < 500, body.Message == "CALL_FORGOTTEN":

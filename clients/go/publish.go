@@ -57,7 +57,7 @@ type confirmation struct {
 	ID string
 	// It is -1 if the node has not said.
 	Duplicates int
-	// Whether the node has checked the call's id. Every node says so.
+	// The only field that every confirmation has.
 	Once *bool
 }
 
@@ -177,11 +177,6 @@ func (c *Client) store(ctx context.Context, topic string, messages []Outgoing, b
 	}
 	if err != nil {
 		return confirmation{}, err
-	}
-	if !*stored.Once {
-		c.warning.Do(func() {
-			c.cluster.log.Warn("until the cluster's upgrade is finished, a retried publish may be stored twice")
-		})
 	}
 	return stored, nil
 }

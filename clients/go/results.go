@@ -58,5 +58,5 @@ func (w *Worker) mayReceiveWith(items []item) bool {
 			return false
 		}
 	}
-	return w.channel.isDurable.Load() && !w.isStopping()
+	return w.channel.takesResultsWithPolls.Load() && !w.isStopping()
 }

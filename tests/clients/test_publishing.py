@@ -236,23 +236,16 @@ class Publishing(unittest.TestCase):
         self.assertGreater(fourth, third + 1)
 
     @with_each_library
-    def test_a_cluster_that_checks_no_ids_is_logged_once(self, driver, cluster):
-        unchecked = Answer(200, json.dumps({"once": False}).encode(), OF_NODE)
-        shop = driver.client(**Proxy(cluster, "/publish", usual_step=unchecked).settings("shop"))
+    def test_a_confirmation_may_lack_the_id_and_the_duplicates(self, driver, cluster):
+        bare = Answer(200, json.dumps({"once": True}).encode(), OF_NODE)
+        shop = driver.client(**Proxy(cluster, "/publish", usual_step=bare).settings("shop"))
         expect(shop.publish("invoices", "a"), outcome="ok", id=None, is_duplicate=False)
         expect(shop.publish_batch("invoices", ["b"]), outcome="ok", duplicates=None)
-        self.assertEqual(len(driver.log_lines("may be stored twice")), 1)
 
     @with_each_library
-    def test_a_node_without_the_route_is_passed_over_or_asks_for_an_upgrade(self, driver, cluster):
-        topic = cluster.new_topic()
-        old = Proxy(cluster, "/", usual_step=node_error(404, "NOT_FOUND"))
-        shop = driver.client(**cluster.settings("shop") | {"servers": [old.url, *cluster.urls()]})
-        expect(shop.publish(topic, "x"), outcome="ok")
-        published = driver.client(**old.settings("shop")).publish(topic, "x", timeout=3)
-        self.assertIn("upgrade the cluster", expect(published, code="NOT_FOUND").detail)
-        self.assertNotEqual(published.outcome, "refused")
-        self.assertEqual({request.path for request in old.requests}, {f"/publish?topic={topic}"})
+    def test_a_server_without_the_route_refuses_the_publish(self, driver, cluster):
+        nsqd = Proxy(cluster, "/", usual_step=node_error(404, "NOT_FOUND"))
+        expect(driver.client(**nsqd.settings("shop")).publish("invoices", "x"), outcome="refused", code="NOT_FOUND")
 
     @with_each_library
     def test_the_final_error_keeps_a_nodes_last_answer(self, driver, cluster):

@@ -1,4 +1,4 @@
-"""A busy worker finishes messages and receives the next ones in one request, where the node offers that."""
+"""A busy worker finishes messages and receives the next ones in one request."""
 
 import threading
 import unittest
@@ -45,14 +45,6 @@ class Rounds(unittest.TestCase):
             return node_error(400, "INVALID_REQUEST") if request.is_poll() and request.body else request.forward()
 
         self.assertTrue(shared_requests(self.work_through(driver, cluster, refuse_items)))
-
-    @with_each_library
-    def test_no_request_is_shared_unless_the_leases_are_durable(self, driver, cluster):
-        def drop_name(request):
-            del request.headers["X-NSQ-Poll"]
-            return request.forward()
-
-        self.assertEqual(shared_requests(self.work_through(driver, cluster, drop_name)), [])
 
     @with_each_library
     def test_the_lost_answer_of_a_shared_request_costs_no_attempt(self, driver, cluster):

@@ -11,7 +11,7 @@ from harness.waiting import wait_for
 
 from cluster import BINARY, SLOW_RETRIES, Cluster, run, shared_cluster
 from drivers import Driver, expect, play, shared_drivers, with_each_library, with_each_library_but_go
-from proxy import OF_NODE, Answer, HeldAnswer, Proxy, lose_answer, node_error, pass_on
+from proxy import OF_NODE, Answer, HeldAnswer, Proxy, lose_answer, pass_on
 
 
 class Working(unittest.TestCase):
@@ -41,21 +41,6 @@ class Working(unittest.TestCase):
         self.assertEqual(message["state"], "deferred")
         self.assertIn("the provider is away", json.dumps(message))
         self.assertEqual(len(driver.log_lines("the handler failed", topic)), 1)
-
-    @with_each_library
-    def test_later_is_a_retry_with_its_delay_at_a_node_that_refuses_it(self, driver, cluster):
-        def refuse_later(request):
-            return node_error(400, "INVALID_REQUEST") if "later" in request.actions() else request.forward()
-
-        for delay, expected in [(30, "30000ms"), (0, "1000ms"), (-0.2, "1000ms")]:
-            topic = cluster.new_topic(SLOW_RETRIES)
-            cluster.publish(topic, "x")
-            proxy = Proxy(cluster, "/settle", usual_step=refuse_later)
-            worker = driver.client(**proxy.settings("billing")).worker(topic)
-            worker.stop_after(worker.take(), action="later", delay=delay)
-            [later], [retry] = [json.loads(request.body)["items"] for request in proxy.requests]
-            self.assertEqual([later["action"], retry["action"], retry["delay"]], ["later", "retry", expected])
-            self.assertEqual(json.loads(proxy.requests[1].answer.body)["results"], ["done"])
 
     @unittest.skipIf(sys.version_info < (3, 11), "Python 3.10 has no ExceptionGroup")
     @with_each_library

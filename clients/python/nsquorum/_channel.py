@@ -36,8 +36,6 @@ EXTENSIONS_PER_LEASE = 3
 # After a failed extension.
 EXTENSION_PAUSE_S = 1
 ADVISED_SETTINGS = "http_receive=on max_attempts=30"
-# The least time that a node lets a message wait after the action `later`.
-LATER_DELAY_MIN_S = 1
 
 Items = list[dict[str, str]]
 
@@ -54,8 +52,8 @@ class Channel:
         self.full_name = f"{topic}/{name}"
         self.lease_s = lease_s
         self.contact = Contact(self.full_name, len(cluster.nodes), is_patient)
-        # Whether the latest poll's leases are in the log. Only such a node takes results together with a poll.
-        self.is_durable = False
+        # False from a failed poll with results until the next answered poll. Meanwhile results travel alone.
+        self.takes_results_with_polls = False
         self.pace = Pace()
         # Not the client's budget: failing publishes must not cost a lease.
         self._budget = Budget()
@@ -107,7 +105,7 @@ class Channel:
         try:
             return (yield from call.ask(Request("/receive", self._poll_query(count), body_of(items)), read))
         except Error:
-            self.is_durable = False
+            self.takes_results_with_polls = False
         yield from self.settle(settlements)
         return []
 
@@ -138,7 +136,7 @@ class Channel:
             )
             for item in answer["messages"]
         ]
-        self.is_durable = answer.get("durable") is True
+        self.takes_results_with_polls = True
         if messages:
             self.pace.is_allowed = answer.get("prefetch") is True
         return messages
@@ -172,13 +170,10 @@ class Channel:
                 # One invalid item refuses the whole request.
                 for settlement in settlements:
                     yield from self.settle([settlement])
-            elif isinstance(error, Refused) and first.action in ("bury", "later"):
-                # A channel without max_attempts refuses the one, and a node of 0.6.0 the other.
-                verb = "bury" if first.action == "bury" else "put back"
-                message_id = first.job.message.id
-                log.error("cannot %s message %s of %s, so it is retried: %s", verb, message_id, self.topic, error)
-                delay_s = None if first.action == "bury" else max(first.delay_s or 0, LATER_DELAY_MIN_S)
-                yield from self.settle([replace(first, action="retry", delay_s=delay_s)])
+            elif isinstance(error, Refused) and first.action == "bury":
+                # A channel without max_attempts refuses that.
+                log.error("cannot bury message %s of %s, so it is retried: %s", first.job.message.id, self.topic, error)
+                yield from self.settle([replace(first, action="retry")])
             else:
                 log.error("cannot settle %d messages of %s, which may repeat: %s", len(settlements), self.topic, error)
             return

@@ -11,7 +11,7 @@ from ._durations import Duration, seconds
 from ._handling import Options
 from ._message import Message
 from ._outcomes import Published, PublishedBatch
-from ._publishing import Outgoing, Publisher
+from ._publishing import Outgoing, publish, publish_batch
 from ._retries import Budget, Call, Cluster
 from ._settings import find_nodes
 from ._tls import File
@@ -52,7 +52,6 @@ class BaseClient(Generic[Transport]):
         self._cluster = Cluster(find_nodes(servers, token, token_file, ca_file, cert_file, key_file), prefer_leader)
         self._timeout_s = seconds("timeout", timeout)
         self._budget = Budget()
-        self._publisher = Publisher()
         self._transport = self._transport_class()
 
     def _call(self, timeout: Duration | None) -> Call:
@@ -79,7 +78,7 @@ class Client(BaseClient[BlockingTransport]):
         """Returns once the message is stored, or raises `Refused` or `Unavailable`."""
         call = self._call(timeout)
         message = Outgoing(body, dedup_key=dedup_key, order_key=order_key, delay=delay, headers=headers)
-        steps = self._publisher.publish(call, topic, message)
+        steps = publish(call, topic, message)
         return self._transport.run(steps)
 
     def publish_batch(
@@ -93,7 +92,7 @@ class Client(BaseClient[BlockingTransport]):
     ) -> PublishedBatch:
         """Stores all messages in their order, or none. Raises as `publish` does."""
         call = self._call(timeout)
-        steps = self._publisher.publish_batch(call, topic, bodies, order_key, headers)
+        steps = publish_batch(call, topic, bodies, order_key, headers)
         return self._transport.run(steps)
 
     def worker(
@@ -149,7 +148,7 @@ class AsyncClient(BaseClient[AsyncTransport]):
         """Returns once the message is stored, or raises `Refused` or `Unavailable`."""
         call = self._call(timeout)
         message = Outgoing(body, dedup_key=dedup_key, order_key=order_key, delay=delay, headers=headers)
-        steps = self._publisher.publish(call, topic, message)
+        steps = publish(call, topic, message)
         return await self._transport.run_in_turn(steps, call.deadline)
 
     async def publish_batch(
@@ -163,7 +162,7 @@ class AsyncClient(BaseClient[AsyncTransport]):
     ) -> PublishedBatch:
         """Stores all messages in their order, or none. Raises as `publish` does."""
         call = self._call(timeout)
-        steps = self._publisher.publish_batch(call, topic, bodies, order_key, headers)
+        steps = publish_batch(call, topic, bodies, order_key, headers)
         return await self._transport.run_in_turn(steps, call.deadline)
 
     def worker(

@@ -210,9 +210,9 @@ class Dispatcher:
                 await self._settle(settlements)
 
     def _may_receive_with(self, settlements: list[Settlement]) -> bool:
-        if self._is_ending():
+        if self._is_ending() or not self._channel.takes_results_with_polls:
             return False
-        return self._channel.is_durable and all(settlement.action == "finish" for settlement in settlements)
+        return all(settlement.action == "finish" for settlement in settlements)
 
     async def _settle_failures(self) -> None:
         while True:

@@ -76,8 +76,6 @@ def of_response(request: Request, response: Response) -> Failure:
         detail = f"status {response.status} is not a node's answer: {bytes(response.body[:200])!r}"
         return Failure(Kind.UNKNOWN, "UNEXPECTED_ANSWER", detail, retry_after_s)
     code = str(error["message"])
-    if code == "NOT_FOUND" and request.path == "/publish":
-        return Failure(Kind.NOT_STORED, code, "the node is too old for this library: upgrade the cluster")
     if response.status in (401, 403):
         kind = Kind.DENIED
     elif 400 <= response.status < 500 or code == "CALL_FORGOTTEN":

@@ -1,7 +1,6 @@
 """The rules of a publish."""
 
 import json
-import logging
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, field, replace
@@ -12,8 +11,6 @@ from ._http import CALL_ID_BYTES, Request, Response, Steps, encode_query
 from ._message import Headers
 from ._outcomes import Published, PublishedBatch, Refused, Unavailable
 from ._retries import Call
-
-log = logging.getLogger("nsquorum")
 
 # The server's limits. A trace context that would exceed one is left out.
 HEADERS_MAX = 16
@@ -37,13 +34,14 @@ class Outgoing:
 class Receipt:
     id: str | None
     duplicates: int | None
-    is_once: bool
-    """Whether the node has checked the call's id."""
 
 
 def read_receipt(response: Response) -> Receipt:
     answer = json.loads(response.body)
-    return Receipt(is_once=answer["once"], id=answer.get("id"), duplicates=answer.get("duplicates"))
+    # The only field that every confirmation has.
+    if not isinstance(answer["once"], bool):
+        raise ValueError("the body is no confirmation")
+    return Receipt(id=answer.get("id"), duplicates=answer.get("duplicates"))
 
 
 def bytes_of(body: bytes | str) -> bytes:
@@ -104,41 +102,34 @@ def encode_call(messages: list[Outgoing], context: dict[str, str]) -> bytes:
     return b"".join(parts)
 
 
-class Publisher:
-    def __init__(self) -> None:
-        self._has_warned = False
+def publish(call: Call, topic: str, message: Outgoing) -> Steps[Published]:
+    receipt = yield from store(call, topic, [message], None)
+    return Published(id=receipt.id, is_duplicate=receipt.duplicates == 1)
 
-    def publish(self, call: Call, topic: str, message: Outgoing) -> Steps[Published]:
-        receipt = yield from self._store(call, topic, [message], None)
-        return Published(id=receipt.id, is_duplicate=receipt.duplicates == 1)
 
-    def publish_batch(
-        self,
-        call: Call,
-        topic: str,
-        bodies: Iterable[bytes | str | Outgoing],
-        order_key: str | None,
-        headers: Mapping[str, str] | None,
-    ) -> Steps[PublishedBatch]:
-        if isinstance(bodies, str | bytes | Mapping):
-            raise TypeError(f"bodies is a list of messages, not {type(bodies).__name__}")
-        messages = [in_batch(body, order_key, headers) for body in bodies]
-        if not messages:
-            return PublishedBatch(duplicates=0)
-        receipt = yield from self._store(call, topic, messages, len(messages))
-        return PublishedBatch(duplicates=receipt.duplicates)
+def publish_batch(
+    call: Call,
+    topic: str,
+    bodies: Iterable[bytes | str | Outgoing],
+    order_key: str | None,
+    headers: Mapping[str, str] | None,
+) -> Steps[PublishedBatch]:
+    if isinstance(bodies, str | bytes | Mapping):
+        raise TypeError(f"bodies is a list of messages, not {type(bodies).__name__}")
+    messages = [in_batch(body, order_key, headers) for body in bodies]
+    if not messages:
+        return PublishedBatch(duplicates=0)
+    receipt = yield from store(call, topic, messages, len(messages))
+    return PublishedBatch(duplicates=receipt.duplicates)
 
-    def _store(self, call: Call, topic: str, messages: list[Outgoing], batch_count: int | None) -> Steps[Receipt]:
-        query = checked_texts({"topic": topic})
-        with _tracing.sending(topic, call, batch_count) as context:
-            try:
-                receipt = yield from call.ask(Request("/publish", query, encode_call(messages, context)), read_receipt)
-            except Refused as refusal:
-                if not call.may_be_stored:
-                    raise
-                detail = f"{refusal.detail}, but an earlier attempt may have stored the message"
-                raise Unavailable(refusal.code, detail, may_be_stored=True) from None
-        if not receipt.is_once and not self._has_warned:
-            self._has_warned = True
-            log.warning("until the cluster's upgrade is finished, a retried publish may be stored twice")
-        return receipt
+
+def store(call: Call, topic: str, messages: list[Outgoing], batch_count: int | None) -> Steps[Receipt]:
+    query = checked_texts({"topic": topic})
+    with _tracing.sending(topic, call, batch_count) as context:
+        try:
+            return (yield from call.ask(Request("/publish", query, encode_call(messages, context)), read_receipt))
+        except Refused as refusal:
+            if not call.may_be_stored:
+                raise
+            detail = f"{refusal.detail}, but an earlier attempt may have stored the message"
+            raise Unavailable(refusal.code, detail, may_be_stored=True) from None

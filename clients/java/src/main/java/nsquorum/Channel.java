@@ -27,7 +27,7 @@ final class Channel {
     private final String topic;
     // Not the client's budget, because failing publishes must not cost a lease.
     private final Budget budget = new Budget();
-    private volatile boolean isDurable;
+    private volatile boolean takesResultsWithPolls;
 
     Channel(Cluster cluster, WorkerSettings settings, Contact contact, Pace pace) {
         this.cluster = cluster;
@@ -50,9 +50,9 @@ final class Channel {
         }
     }
 
-    /** Nodes that keep leases in their log take results along with a poll. */
+    /** False from a failed poll with results until the next answered poll. Meanwhile results travel alone. */
     boolean takesResultsWithPolls() {
-        return isDurable;
+        return takesResultsWithPolls;
     }
 
     /**
@@ -70,7 +70,7 @@ final class Channel {
                 return readDeliveries(answer, call, 0);
             }));
         } catch (QueueException error) {
-            isDurable = false;
+            takesResultsWithPolls = false;
             return Optional.empty();
         }
     }
@@ -105,7 +105,7 @@ final class Channel {
         for (JsonElement element : answer.getAsJsonArray("messages")) {
             deliveries.add(Delivery.read(element.getAsJsonObject(), call.lastTried(), leasedAt, settings.leaseMs()));
         }
-        isDurable = answer.has("durable") && answer.get("durable").getAsBoolean();
+        takesResultsWithPolls = true;
         if (!deliveries.isEmpty()) {
             pace.noteAllowed(answer.has("prefetch") && answer.get("prefetch").getAsBoolean());
         }
@@ -140,15 +140,12 @@ final class Channel {
             pace.noteRoundTrip(call.roundTripNs());
         } catch (QueueException error) {
             Settlement first = settlements.get(0);
-            boolean isBuryOrLater =
-                    first.action() == Settlement.Action.BURY || first.action() == Settlement.Action.LATER;
             if (error instanceof Refused && settlements.size() > 1) {
                 // One invalid item refuses the whole request.
                 settlements.forEach(settlement -> settle(List.of(settlement)));
-            } else if (error instanceof Refused && isBuryOrLater) {
-                // A channel without max_attempts refuses the one, and a node of 0.6.0 the other.
-                String verb = first.action() == Settlement.Action.BURY ? "bury" : "put back";
-                Log.error(error, "cannot %s message %s of %s, so it is retried", verb, first.messageId(), topic);
+            } else if (error instanceof Refused && first.action() == Settlement.Action.BURY) {
+                // A channel without max_attempts refuses that.
+                Log.error(error, "cannot bury message %s of %s, so it is retried", first.messageId(), topic);
                 settle(List.of(new Settlement(first.job(), Settlement.Action.RETRY, first.cause())));
             } else {
                 Log.error(error, "cannot settle %d messages of %s, which may repeat", settlements.size(), topic);

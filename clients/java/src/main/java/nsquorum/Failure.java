@@ -62,10 +62,6 @@ final class Failure extends Exception {
         try {
             JsonObject error = response.json();
             String code = error.get("message").getAsString();
-            if (code.equals("NOT_FOUND") && request.isPublish()) {
-                String advice = "the node is too old for this library: upgrade the cluster";
-                return new Failure(Kind.NOT_STORED, code, advice, 0);
-            }
             String detail = error.has("detail") ? error.get("detail").getAsString() : "status " + response.status();
             return new Failure(kindOf(response.status(), code), code, detail, retryAfterMs(response));
         } catch (RuntimeException malformed) {

@@ -8,7 +8,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.OptionalInt;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /** The rules of a publish. */
 final class Publisher {
@@ -19,7 +18,6 @@ final class Publisher {
     private static final SecureRandom RANDOM = new SecureRandom();
 
     private final Tracing tracing;
-    private final AtomicBoolean hasWarned = new AtomicBoolean();
 
     Publisher(Tracing tracing) {
         this.tracing = tracing;
@@ -42,11 +40,7 @@ final class Publisher {
         Tracing.Active span = tracing.sending(topic, batchSize);
         try {
             var request = Request.post("/publish", Map.of("topic", topic), encodeCall(messages, span.headers()));
-            Receipt receipt = call.ask(request, Receipt::read);
-            if (!receipt.isOnce() && !hasWarned.getAndSet(true)) {
-                Log.warning("until the cluster's upgrade is finished, a retried publish may be stored twice");
-            }
-            return receipt;
+            return call.ask(request, Receipt::read);
         } catch (Refused | Unavailable error) {
             span.fail(error, error.code());
             if (error instanceof Refused && call.mayBeStored()) {

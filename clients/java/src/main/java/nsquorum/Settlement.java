@@ -5,9 +5,6 @@ import java.util.Locale;
 
 /** What becomes of a job. {@code cause} is what its handler threw, or null. */
 record Settlement(Job job, Action action, Throwable cause) {
-    // The least time that a node lets a message wait after LATER. A RETRY in its place must ask for that.
-    private static final long LATER_DELAY_MIN_MS = 1000;
-
     enum Action {
         FINISH,
         RETRY,
@@ -37,8 +34,7 @@ record Settlement(Job job, Action action, Throwable cause) {
         if (cause instanceof Retry retry) {
             item.addProperty("delay", retry.delayMs + "ms");
         } else if (cause instanceof Later later) {
-            long delayMs = action == Action.LATER ? later.delayMs : Math.max(later.delayMs, LATER_DELAY_MIN_MS);
-            item.addProperty("delay", delayMs + "ms");
+            item.addProperty("delay", later.delayMs + "ms");
         }
         if (cause != null) {
             boolean isTyped = hasTypedReason && isUnplannedFailure();
