@@ -71,10 +71,18 @@ func (a channelAnswer) granted(index int, asked time.Duration) time.Duration {
 	if a.Results[index] != "done" {
 		return 0
 	}
-	for _, cut := range a.Cut {
-		if cut.Item == index {
-			return time.Duration(cut.Seconds * float64(time.Second))
-		}
+	if left, isCut := a.cutTo(index); isCut {
+		return left
 	}
 	return asked
+}
+
+// cutTo returns what a limit has left of an item's delay or lease, if the node has cut it.
+func (a channelAnswer) cutTo(index int) (left time.Duration, isCut bool) {
+	for _, cut := range a.Cut {
+		if cut.Item == index {
+			return time.Duration(cut.Seconds * float64(time.Second)), true
+		}
+	}
+	return 0, false
 }

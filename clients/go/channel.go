@@ -29,6 +29,8 @@ type item struct {
 	Delay   string `json:"delay,omitempty"`
 	Lease   string `json:"lease,omitempty"`
 	job     *job
+	// Delay as a duration, for the log.
+	askedDelay time.Duration
 }
 
 // A channel makes the requests of one worker.
@@ -88,7 +90,7 @@ func (c *channel) finishAndReceive(ctx context.Context, items []item, count int)
 		c.takesResultsWithPolls.Store(false)
 		c.settle(ctx, items)
 	}
-	c.warnOfLost(items, answer)
+	c.warnOfResults(items, answer)
 	return answer.Messages
 }
 
@@ -96,7 +98,7 @@ func (c *channel) settle(ctx context.Context, items []item) {
 	answer, err := c.post(ctx, items, settleTimeout)
 	switch {
 	case err == nil:
-		c.warnOfLost(items, answer)
+		c.warnOfResults(items, answer)
 	case isRefused(err) && len(items) > 1:
 		// One invalid item refuses the whole request.
 		for i := range items {
@@ -111,10 +113,13 @@ func (c *channel) settle(ctx context.Context, items []item) {
 	}
 }
 
-func (c *channel) warnOfLost(items []item, answer channelAnswer) {
+func (c *channel) warnOfResults(items []item, answer channelAnswer) {
 	for i, result := range answer.Results {
 		if result != "done" {
 			c.log.Warn("a result found no lease", "id", items[i].job.identity.id, "action", items[i].Action)
+		} else if granted, isCut := answer.cutTo(i); isCut {
+			c.log.Warn("the node has cut a delay: the node's --max-req-timeout or the topic's max_defer sets that limit",
+				"id", items[i].job.identity.id, "asked", items[i].askedDelay, "granted", granted)
 		}
 	}
 }

@@ -157,11 +157,13 @@ func chosenBy(err error) (result item) {
 	case errors.As(err, &retry) && retry != nil:
 		result.Action = "retry"
 		if retry.Delay > 0 {
-			result.Delay = durationText(smaller(retry.Delay, delayMax))
+			result.Delay = durationText(retry.Delay)
+			result.askedDelay = retry.Delay
 		}
 	case errors.As(err, &later) && later != nil:
 		result.Action = "later"
-		result.Delay = durationText(smaller(later.Delay, delayMax))
+		result.Delay = durationText(later.Delay)
+		result.askedDelay = later.Delay
 	case errors.As(err, &bury) && bury != nil:
 		result.Action = "bury"
 	}

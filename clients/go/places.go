@@ -146,6 +146,7 @@ func (w *Worker) cancelHandlers() (count int) {
 		w.held[givenBack] = true
 		delay := durationText(w.channel.lease)
 		result := item{Receipt: j.lease.receipt, Action: "later", Reason: errClosed.Error(), Delay: delay, job: givenBack}
+		result.askedDelay = w.channel.lease
 		w.submit(result)
 	}
 	return count

@@ -42,6 +42,32 @@ class Working(unittest.TestCase):
         self.assertIn("the provider is away", json.dumps(message))
         self.assertEqual(len(driver.log_lines("the handler failed", topic)), 1)
 
+    def test_a_delay_that_the_node_cuts_is_logged_with_its_limit(self):
+        cluster = Cluster(count=1, flags=["--max-req-timeout=10m"])
+        self.addCleanup(cluster.close)
+
+        def warnings(driver, action, delay_s):
+            topic = cluster.new_topic()
+            cluster.publish(topic, "x")
+            worker = driver.client(**cluster.settings("billing")).worker(topic)
+            message = worker.take()
+            worker.stop_after(message, action=action, delay=delay_s)
+            self.assertEqual(cluster.states(topic), ["deferred"])
+            return driver.log_lines("has cut", "--max-req-timeout", "max_defer", topic, message.id)
+
+        def scene(driver):
+            times = r"asked=\W?2h0m0s.* granted=\W?10m0s" if driver.name == "go" else r"from 7200(\.0)? s to 600\.0 s"
+            for action in ("retry", "later"):
+                [warning] = warnings(driver, action, 7200)
+                self.assertRegex(warning, times)
+                self.assertEqual(warnings(driver, action, 600), [])
+            # The other libraries refuse a delay that no node can keep.
+            if driver.name == "go":
+                [warning] = warnings(driver, "later", 100 * 24 * 3600)
+                self.assertIn("2400h0m0s", warning)
+
+        play(self, scene)
+
     @unittest.skipIf(sys.version_info < (3, 11), "Python 3.10 has no ExceptionGroup")
     @with_each_library
     def test_a_wrapped_later_counts_unless_it_comes_with_a_failure(self, driver, cluster):

@@ -10,7 +10,7 @@ import secrets
 import socket
 import time
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
@@ -38,6 +38,13 @@ EXTENSION_PAUSE_S = 1
 ADVISED_SETTINGS = "http_receive=on max_attempts=30"
 
 Items = list[dict[str, str]]
+
+
+@dataclass
+class ItemResult:
+    is_done: bool
+    cut_to_s: float | None = None
+    """What a limit has left of the item's delay or lease. None if the node has granted all of it."""
 
 
 class Channel:
@@ -97,9 +104,9 @@ class Channel:
         def read(response: Response) -> list[Message]:
             self.pace.note_round_trip(time.monotonic() - call.tried_at)
             answer = json.loads(response.body)
-            grants = self._read_grants(answer, items)
+            results = read_results(answer, items)
             messages = self._read_poll(answer, call.tried_at)
-            self._warn_of_lost(settlements, grants)
+            self._warn_of_results(settlements, results)
             return messages
 
         try:
@@ -146,25 +153,31 @@ class Channel:
         items = [{"receipt": lease.receipt, "action": "extend", "lease": self._lease_text} for lease in leases]
         asked_at = time.monotonic()
         try:
-            grants = yield from self._post(self._call(self._extension_interval_s), items)
+            results = yield from self._post(self._call(self._extension_interval_s), items)
         except Error as error:
             log.warning("cannot extend leases of %s: %s", self.full_name, error)
             for lease in leases:
                 lease.extend_at = asked_at + min(EXTENSION_PAUSE_S, self._extension_interval_s)
             return
-        for lease, item, granted_s in zip(leases, items, grants, strict=True):
+        for lease, item, result in zip(leases, items, results, strict=True):
             # A new delivery has replaced the lease meanwhile.
             if lease.receipt != item["receipt"]:
                 continue
+            granted_s = self._granted_lease_s(result)
             lease.ends_at = asked_at + granted_s
             lease.is_end_final = milliseconds(granted_s) < milliseconds(self.lease_s)
             lease.extend_at = asked_at + self._extension_interval_s if granted_s else math.inf
+
+    def _granted_lease_s(self, result: ItemResult) -> float:
+        if not result.is_done:
+            return 0
+        return self.lease_s if result.cut_to_s is None else result.cut_to_s
 
     def settle(self, settlements: list[Settlement]) -> Steps[None]:
         first = settlements[0]
         call = self._call(SETTLE_TIMEOUT_S)
         try:
-            grants = yield from self._post(call, [item_of(settlement) for settlement in settlements])
+            results = yield from self._post(call, [item_of(settlement) for settlement in settlements])
         except Error as error:
             if isinstance(error, Refused) and len(settlements) > 1:
                 # One invalid item refuses the whole request.
@@ -178,7 +191,7 @@ class Channel:
                 log.error("cannot settle %d messages of %s, which may repeat: %s", len(settlements), self.topic, error)
             return
         self.pace.note_round_trip(time.monotonic() - call.tried_at)
-        self._warn_of_lost(settlements, grants)
+        self._warn_of_results(settlements, results)
 
     def report_unanswered(self) -> Steps[None]:
         """For a worker that ends. If this fails, the messages of those polls come again when their leases end."""
@@ -186,24 +199,33 @@ class Channel:
             with contextlib.suppress(Error):
                 yield from self._post(self._call(LAST_REPORT_TIMEOUT_S), [])
 
-    def _warn_of_lost(self, settlements: list[Settlement], grants: list[float]) -> None:
-        for settlement, granted_s in zip(settlements, grants, strict=True):
-            if granted_s == 0:
-                message = settlement.job.message
-                log.warning("%s of message %s of %s found no lease", settlement.action, message.id, self.topic)
+    def _warn_of_results(self, settlements: list[Settlement], results: list[ItemResult]) -> None:
+        for settlement, result in zip(settlements, results, strict=True):
+            message_id = settlement.job.message.id
+            if not result.is_done:
+                log.warning("%s of message %s of %s found no lease", settlement.action, message_id, self.topic)
+            elif result.cut_to_s is not None:
+                log.warning(
+                    "the node has cut the delay of message %s of %s from %s s to %s s: "
+                    "the node's --max-req-timeout or the topic's max_defer sets that limit",
+                    message_id,
+                    self.topic,
+                    settlement.delay_s,
+                    result.cut_to_s,
+                )
 
-    def _post(self, call: Call, items: Items) -> Steps[list[float]]:
+    def _post(self, call: Call, items: Items) -> Steps[list[ItemResult]]:
         request = Request("/settle", self._query, body_of(items))
-        return call.ask(request, lambda response: self._read_grants(json.loads(response.body), items))
+        return call.ask(request, lambda response: read_results(json.loads(response.body), items))
 
-    def _read_grants(self, answer: Any, items: Items) -> list[float]:
-        """For each item, the seconds that were granted if it is an extension, and 0 if it is lost."""
-        if len(answer["results"]) != len(items):
-            raise ValueError("the results do not match the items")
-        grants = [self.lease_s if result == "done" else 0 for result in answer["results"]]
-        for shortened in answer.get("cut", []):
-            grants[shortened["item"]] = shortened["seconds"]
-        return grants
+
+def read_results(answer: Any, items: Items) -> list[ItemResult]:
+    if len(answer["results"]) != len(items):
+        raise ValueError("the results do not match the items")
+    results = [ItemResult(is_done=result == "done") for result in answer["results"]]
+    for shortened in answer.get("cut", []):
+        results[shortened["item"]].cut_to_s = shortened["seconds"]
+    return results
 
 
 def read_timestamp(text: str) -> datetime:

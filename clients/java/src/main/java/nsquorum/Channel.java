@@ -5,10 +5,10 @@ import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.function.BooleanSupplier;
 
 /** The requests of a worker. */
@@ -19,6 +19,9 @@ final class Channel {
     private static final long SETTLE_TIMEOUT_MS = 60_000;
     private static final long LAST_REPORT_TIMEOUT_MS = 1000;
     private static final String ADVISED_LIMIT = "max_attempts=30";
+
+    /** {@code cutToMs} is what a limit has left of the item's delay or lease, if the node has cut it. */
+    private record ItemResult(boolean isDone, OptionalLong cutToMs) {}
 
     private final Cluster cluster;
     private final WorkerSettings settings;
@@ -65,7 +68,7 @@ final class Channel {
         try {
             return Optional.of(call.askOnce(request, response -> {
                 JsonObject answer = LongBodies.parse(response.body());
-                warnOfLost(settlements, readGrants(answer, settlements.size()));
+                warnOfResults(settlements, readResults(answer, settlements.size()));
                 pace.noteRoundTrip(call.roundTripNs());
                 return readDeliveries(answer, call, 0);
             }));
@@ -124,9 +127,11 @@ final class Channel {
             items.add(item);
         }
         try {
-            long[] grants = post(within(Lease.periodMs(settings.leaseMs())), items);
-            for (int place = 0; place < grants.length; place++) {
-                leases.get(place).noteGranted(askedAt, grants[place]);
+            List<ItemResult> results = post(within(Lease.periodMs(settings.leaseMs())), items);
+            for (int place = 0; place < results.size(); place++) {
+                ItemResult result = results.get(place);
+                long grantedMs = result.isDone() ? result.cutToMs().orElse(settings.leaseMs()) : 0;
+                leases.get(place).noteGranted(askedAt, grantedMs);
             }
         } catch (QueueException error) {
             Log.warning("cannot extend leases of %s/%s: %s", topic, settings.channel(), error.getMessage());
@@ -136,7 +141,7 @@ final class Channel {
     void settle(List<Settlement> settlements) {
         try {
             Call call = within(SETTLE_TIMEOUT_MS);
-            warnOfLost(settlements, post(call, items(settlements)));
+            warnOfResults(settlements, post(call, items(settlements)));
             pace.noteRoundTrip(call.roundTripNs());
         } catch (QueueException error) {
             Settlement first = settlements.get(0);
@@ -166,11 +171,19 @@ final class Channel {
         }
     }
 
-    private void warnOfLost(List<Settlement> settlements, long[] grants) {
-        for (int place = 0; place < grants.length; place++) {
-            if (grants[place] == 0) {
-                Settlement lost = settlements.get(place);
-                Log.warning("%s of message %s of %s found no lease", lost.action(), lost.messageId(), topic);
+    private void warnOfResults(List<Settlement> settlements, List<ItemResult> results) {
+        for (int place = 0; place < results.size(); place++) {
+            Settlement settlement = settlements.get(place);
+            ItemResult result = results.get(place);
+            if (!result.isDone()) {
+                Log.warning("%s of message %s of %s found no lease",
+                        settlement.action(), settlement.messageId(), topic);
+            } else if (result.cutToMs().isPresent()) {
+                double askedSeconds = settlement.delayMs().orElse(0) / 1000.0;
+                double grantedSeconds = result.cutToMs().getAsLong() / 1000.0;
+                Log.warning("the node has cut the delay of message %s of %s from %s s to %s s: "
+                        + "the node's --max-req-timeout or the topic's max_defer sets that limit",
+                        settlement.messageId(), topic, askedSeconds, grantedSeconds);
             }
         }
     }
@@ -195,21 +208,23 @@ final class Channel {
         return Call.within(timeoutMs, cluster, budget, contact);
     }
 
-    private long[] post(Call call, JsonArray items) throws Refused, Unavailable {
-        return call.ask(settleRequest(items), response -> readGrants(response.json(), items.size()));
+    private List<ItemResult> post(Call call, JsonArray items) throws Refused, Unavailable {
+        return call.ask(settleRequest(items), response -> readResults(response.json(), items.size()));
     }
 
-    /** For each item, the milliseconds that were granted if it is an extension, and 0 if it is lost. */
-    private long[] readGrants(JsonObject answer, int count) {
-        JsonArray results = answer.getAsJsonArray("results");
-        long[] grants = new long[count];
-        Arrays.setAll(grants, place -> results.get(place).getAsString().equals("done") ? settings.leaseMs() : 0);
+    private static List<ItemResult> readResults(JsonObject answer, int count) {
+        List<ItemResult> results = new ArrayList<>();
+        for (int place = 0; place < count; place++) {
+            boolean isDone = answer.getAsJsonArray("results").get(place).getAsString().equals("done");
+            results.add(new ItemResult(isDone, OptionalLong.empty()));
+        }
         if (answer.has("cut")) {
             for (JsonElement element : answer.getAsJsonArray("cut")) {
                 JsonObject cut = element.getAsJsonObject();
-                grants[cut.get("item").getAsInt()] = (long) (cut.get("seconds").getAsDouble() * 1000);
+                long cutToMs = (long) (cut.get("seconds").getAsDouble() * 1000);
+                results.set(cut.get("item").getAsInt(), new ItemResult(true, OptionalLong.of(cutToMs)));
             }
         }
-        return grants;
+        return results;
     }
 }
