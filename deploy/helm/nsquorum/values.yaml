@@ -9,7 +9,7 @@ image:
   # Names of image pull Secrets. Without any, pods use those of the namespace's default ServiceAccount.
   pullSecrets: []
 
-# Keeps the data at this feature level, so that `helm rollback` can return to the previous release, whose level is 16.
+# Keeps the data at this feature level, so that `helm rollback` can return to the previous release, whose level is 17.
 # Set it in the upgrade that changes the image. 0 holds nothing, and so finishes the upgrade.
 holdFeatureLevel: 0
 

@@ -31,7 +31,7 @@ spec:
         - --forward-keep=48h
         - --forward-drain=15s # what is left then stays on the volume; Kubernetes ignores the sidecar's exit code
         # To keep the way back, add this line when you change the image. Remove it to finish the upgrade.
-        # env: [{name: NSQUORUM_HOLD_FEATURE_LEVEL, value: "16"}]
+        # env: [{name: NSQUORUM_HOLD_FEATURE_LEVEL, value: "17"}]
         startupProbe: # a command, because the node listens only on 127.0.0.1; it succeeds without the cluster
           exec: {command: [nsquorum, topic, list]}
           periodSeconds: 1

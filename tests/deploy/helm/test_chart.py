@@ -46,10 +46,11 @@ class Refusals(unittest.TestCase):
     def test_the_schema_names_a_wrong_value(self):
         for name, values in [
             ("replicaCount", {"replicaCount": 3}),
+            ("oneCluster", {"backup": {"oneCluster": True}}),
             ("replicas", {"replicas": 0}),
             ("replicas", {"replicas": "three"}),
             ("replicas", {"replicas": None}),
-            ("holdFeatureLevel", {"holdFeatureLevel": "0.6.0"}),
+            ("holdFeatureLevel", {"holdFeatureLevel": "0.7.0"}),
             ("eraseWithin", {"eraseWithin": 24}),
             ("pinSettings", {"pinSettings": "true"}),
             ("unpin", {"unpin": "require-accounts"}),
@@ -112,8 +113,8 @@ class Safety(unittest.TestCase):
         self.assertEqual(node_pod({"replicas": 3}), node_pod({"replicas": 5}))
 
     def test_a_hold_adds_only_a_variable(self):
-        pod = node_pod({"holdFeatureLevel": 16})
-        pod["spec"]["containers"][0]["env"].remove({"name": "NSQUORUM_HOLD_FEATURE_LEVEL", "value": "16"})
+        pod = node_pod({"holdFeatureLevel": 17})
+        pod["spec"]["containers"][0]["env"].remove({"name": "NSQUORUM_HOLD_FEATURE_LEVEL", "value": "17"})
         self.assertEqual(node_pod({"holdFeatureLevel": 0}), pod)
 
     def test_the_default_drain_has_its_time_also_with_a_reused_zero(self):
@@ -285,9 +286,6 @@ class Adapting(unittest.TestCase):
         missing = dict.fromkeys(["nodes", "jobs", "serviceAccount", "externalService", "restore"])
         missing |= dict.fromkeys(["holdFeatureLevel", "eraseWithin", "pinSettings", "unpin", "omitUserIds"])
         self.assertEqual(template(ALL_PODS), template(ALL_PODS | missing))
-
-    def test_a_reused_one_cluster_changes_nothing(self):
-        self.assertEqual(template(ALL_PODS), template(ALL_PODS | {"backup": {"enabled": True, "oneCluster": True}}))
 
 
 class Restoring(unittest.TestCase):

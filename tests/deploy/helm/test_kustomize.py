@@ -34,7 +34,7 @@ COMPONENTS = {
     "open-clients": {"clientNetworks": ["all"]},
     "encryption": {"encryption": {"enabled": True}},
     "other-secret": {"secret": {"acceptOther": True}},
-    "hold-feature-level": {"holdFeatureLevel": 16},
+    "hold-feature-level": {"holdFeatureLevel": 17},
 }
 BASES = {"one": {"replicas": 1}, "three": {}}
 RESTORED_CLAIM = "PersistentVolumeClaim/data-2-nsquorum-0"

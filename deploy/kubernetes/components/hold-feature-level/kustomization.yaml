@@ -5,4 +5,4 @@ kind: Component
 patches:
 - target: {kind: StatefulSet, name: nsquorum}
   patch: |
-    - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: NSQUORUM_HOLD_FEATURE_LEVEL, value: "16"}}
+    - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: NSQUORUM_HOLD_FEATURE_LEVEL, value: "17"}}
