@@ -23,7 +23,7 @@ from systems import cores_of_a_node, output
 
 ADDRESS_KINDS = ["http", "https", "lookup-tcp", "lookup-http"]
 # The last release opens a store of this feature level.
-HELD_LEVEL = 16
+HELD_LEVEL = 17
 WAIT_SECONDS_MAX = 3600
 
 

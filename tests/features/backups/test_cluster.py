@@ -277,9 +277,9 @@ class Cluster(VaultTest):
         self.assertEqual(call(self.address(0), "GET", "/ping")[0], 500)
 
     def test_a_backup_of_the_previous_level_waits_too(self):
-        self.lose_and_restore("--hold-feature-level 16")
+        self.lose_and_restore("--hold-feature-level 17")
         self.start_and_see_it_wait("")
-        self.until_equal(lambda: self.status()["feature_level"], 17)
+        self.until_equal(lambda: self.status()["feature_level"], 18)
         self.start_member(1, "")
         self.until_equal(lambda: self.topic("orders")["in_sync"], 2)
         self.until_equal(lambda: [call(self.address(node), "GET", "/ping")[0] for node in (0, 1)], [200, 200])
@@ -330,19 +330,6 @@ class Cluster(VaultTest):
         self.nsquorum(drain)
         self.publish()
         self.assertEqual(self.bodies(), self.published)
-
-    def test_a_held_level_waits_for_the_third_node_because_two_keep_one_replica(self):
-        hold = "--hold-feature-level 16"
-        self.lose_and_restore(hold)
-        self.start_and_see_it_wait(hold)
-        self.start_member(1, hold)
-        self.until_equal(lambda: "two_nodes" in [problem["code"] for problem in self.status()["details"]], True)
-        self.assertIn(b"RESTORING", call(self.address(0), "POST", "/pub?topic=orders", "early")[1])
-        self.assertEqual([call(self.address(node), "GET", "/ping")[0] for node in (0, 1)], [500, 500])
-        self.start_member(2, hold)
-        self.until_healthy()
-        self.publish()
-        self.assertEqual((self.status()["feature_level"], self.bodies()), (16, self.published))
 
     def test_a_restored_seed_takes_no_publish_while_it_has_the_only_disk(self):
         def status(node):

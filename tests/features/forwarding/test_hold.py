@@ -7,8 +7,8 @@ from harness.waiting import wait_for
 
 from fixture import Site, until_equal
 
-PREVIOUS = 16
-PRESENT = 17
+PREVIOUS = 17
+PRESENT = 18
 HOLD = f"--hold-feature-level={PREVIOUS}"
 
 

@@ -15,20 +15,19 @@ import ssl
 import threading
 
 from harness import nsq_tcp
-from harness.processes import PATIENCE_S
 from harness.waiting import until
 
 from fixture import BINARY, NODES, next_frame
 from machines import HTTP, HTTPS, LOOKUP_HTTP, PEER, SMALL_NODE, MachinesTest, TcpClient
 
 EARLIER = os.environ["NSQUORUM_OTHER_BINARY"]
-HOLD = {"NSQUORUM_HOLD_FEATURE_LEVEL": "16"}
+HOLD = {"NSQUORUM_HOLD_FEATURE_LEVEL": "17"}
 ALL_CLIENTS = {"NSQUORUM_CLIENT_NETWORKS": "all"}
 TOKENS = "--admin-tokens-file ../tokens"
 # The settings of the previous release's docs/operating/production.md.
 PRODUCTION = (
     f"{TOKENS} --require-accounts --audit-topic audit --encryption-key-file ../key "
-    "--tls-cert ../cert.pem --tls-key ../key.pem --tls-root-ca-file ../cert.pem --tls-required=true --pin-settings"
+    "--tls-cert ../cert.pem --tls-key ../key.pem --tls-root-ca-file ../cert.pem --tls-required=true"
 )
 TOPICS = """
 [topics.invoices]
@@ -193,7 +192,7 @@ class Upgrade(MachinesTest):
         self.account("shop", "--publish invoices")
         self.account("billing", "--consume invoices/billing")
 
-    def launch_member(self, node, binary, flags, variables=None):
+    def launch_member(self, node, binary, flags, variables):
         machine = self.members[node]
         seeds = ",".join(f"{member.address}:{PEER}" for member in self.members)
         cluster = f"--cluster-seeds {seeds} --cluster-secret-file ../secret --broadcast-address {machine.address}"
@@ -214,9 +213,9 @@ class Upgrade(MachinesTest):
     def status(self):
         return json.loads(self.administer("status --json", binary=BINARY).stdout)
 
-    def found(self, flags):
+    def found(self, flags, variables):
         for node in NODES:
-            self.launch_member(node, EARLIER, flags)
+            self.launch_member(node, EARLIER, flags, variables)
         self.until_whole()
         self.write("topics.toml", TOPICS)
         self.administer("apply topics.toml")
@@ -231,45 +230,34 @@ class Upgrade(MachinesTest):
         for node in NODES:
             self.restart(clients, node, *how)
 
-    def assert_first_node_stops_without_the_steps(self, clients, flags):
-        self.assertEqual(self.processes[0].stop(), 0)
-        self.launch_member(0, BINARY, flags)
-        self.assertEqual(self.processes[0].wait(PATIENCE_S), 2)
-        self.assertIn("--client-networks", self.processes[0].last_line())
-        clients.until_served_by(NODES[1:])
-        self.launch_member(0, EARLIER, flags)
-        self.until_whole()
-        clients.until_served_by(NODES)
-
     def upgrade_go_back_and_finish(self, clients, flags, variables):
         self.roll(clients, BINARY, flags, variables | HOLD)
-        self.assertEqual(self.status()["feature_level"], 16)
+        self.assertEqual(self.status()["feature_level"], 17)
         self.roll(clients, EARLIER, flags, variables | HOLD)
         self.roll(clients, BINARY, flags, variables)
-        self.until_equal(lambda: self.status()["feature_level"], 17)
+        self.until_equal(lambda: self.status()["feature_level"], 18)
         clients.until_served_by(NODES)
         self.assertNotIn("client_refused", [advice["code"] for advice in self.status()["advice"]])
 
     def test_an_open_cluster(self):
-        self.found("")
+        self.found("", ALL_CLIENTS)
         with Clients(self) as clients:
             clients.until_served_by(NODES)
-            self.assert_first_node_stops_without_the_steps(clients, "")
             self.upgrade_go_back_and_finish(clients, "", ALL_CLIENTS)
 
     def test_a_cluster_with_tokens_but_no_required_accounts(self):
+        flags = f"{TOKENS} --require-accounts=false"
         self.add_accounts()
-        self.found(TOKENS)
+        self.found(flags, ALL_CLIENTS)
         with Clients(self) as clients:
             clients.until_served_by(NODES)
-            self.assert_first_node_stops_without_the_steps(clients, TOKENS)
-            self.upgrade_go_back_and_finish(clients, f"{TOKENS} --require-accounts=false", ALL_CLIENTS)
+            self.upgrade_go_back_and_finish(clients, flags, ALL_CLIENTS)
 
     def test_a_production_cluster_needs_no_step(self):
         self.add_accounts()
         self.write_certificate_for(self.members)
         self.authority = self.folder / "cert.pem"
-        self.found(PRODUCTION)
+        self.found(PRODUCTION, {})
         with Clients(self) as clients:
             clients.until_served_by(NODES)
             self.upgrade_go_back_and_finish(clients, PRODUCTION, {})

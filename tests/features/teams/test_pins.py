@@ -87,14 +87,16 @@ class Pins(StatusTest):
         self.until_equal(lambda: "max-msg-size" in self.pins(), False)
         self.assertIn("require-accounts", self.pins())
 
-    def test_a_node_may_drop_its_accounts_if_pins_were_turned_off_or_the_level_was_held(self):
-        for number, flag in enumerate(("--pin-settings=false", "--hold-feature-level 16")):
-            self.start_alone(f"{PINNED} {flag}", f"data{number}")
-            self.ask("pub invoices one")
-            self.stop(0)
-            self.start_alone(TOKENS, f"data{number}")
-            self.assertEqual(self.request("POST /pub?topic=invoices", body="x").status, 200)
-            self.stop(0)
+    def test_a_node_may_drop_its_accounts_if_pins_were_turned_off(self):
+        self.start_alone(f"{PINNED} --pin-settings=false")
+        self.ask("pub invoices one")
+        self.stop(0)
+        self.start_alone(TOKENS)
+        self.assertEqual(self.request("POST /pub?topic=invoices", body="x").status, 200)
+
+    def test_guards_are_pinned_under_a_hold_too(self):
+        self.start_alone(f"{PINNED} --hold-feature-level 17")
+        self.until_pinned()
 
     def test_one_unpin_restores_service_when_all_nodes_are_weaker(self):
         self.start_cluster(PINNED)
@@ -180,7 +182,7 @@ class Losses(StatusTest):
         self.ask("topic dismiss-loss invoices", code=1)
 
     def test_the_removal_of_the_last_holder_of_the_level_is_announced(self):
-        self.start_cluster(TOKENS, own=("", "", "--hold-feature-level 16"))
+        self.start_cluster(TOKENS, own=("", "", "--hold-feature-level 17"))
         holder = self.status(2)["asked"]["node"]
         other = self.status(1)["asked"]["node"]
         self.assertNotIn("way back", self.ask(f"node remove {other} --dry-run").stdout)
