@@ -18,7 +18,7 @@ const (
 	pollWait          = 2 * time.Second
 	settleTimeout     = time.Minute
 	lastReportTimeout = time.Second
-	advisedSettings   = "http_receive=on max_attempts=30"
+	advisedLimit      = "max_attempts=30"
 )
 
 // An item asks a node to do one thing with one delivery.
@@ -67,12 +67,12 @@ func (c *channel) receive(ctx context.Context, count int, stop <-chan struct{}) 
 }
 
 func (c *channel) advice(code string) string {
-	command := fmt.Sprintf("nsquorum channel set %s %s %s", c.topic, c.name, advisedSettings)
+	command := fmt.Sprintf("nsquorum channel set %s %s ", c.topic, c.name)
 	switch code {
 	case "HTTP_RECEIVE_OFF":
-		return ". Run this, but keep any max_attempts that the channel has: " + command
+		return ". If workers should read this channel, run: " + command + "http_receive=on"
 	case "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND":
-		return ". Check the spelling with `nsquorum channel list`. If the channel is new, run: " + command
+		return ". Check the spelling with `nsquorum channel list`. If the channel is new, run: " + command + advisedLimit
 	case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN":
 		return fmt.Sprintf(". Use a token from: nsquorum token new NAME --consume %s/%s", c.topic, c.name)
 	}

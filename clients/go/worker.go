@@ -66,7 +66,7 @@ type Worker struct {
 	fatal error
 }
 
-// Worker makes a worker for [Worker.Run] or [Worker.Start]. The channel needs http_receive=on. options may be nil.
+// Worker makes a worker for [Worker.Run] or [Worker.Start]. The channel must exist. options may be nil.
 func (c *Client) Worker(topic, channelName string, handler Handler, options *WorkerOptions) *Worker {
 	chosen := *valueOr(options, &WorkerOptions{})
 	chosen.Concurrency = valueOr(chosen.Concurrency, 1)

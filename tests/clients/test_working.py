@@ -256,7 +256,7 @@ class Working(unittest.TestCase):
         topic = cluster.new_topic({"http_receive": "off"})
         for account, name, code, command in [
             ("billing", topic, "HTTP_RECEIVE_OFF", f"nsquorum channel set {topic} billing http_receive=on"),
-            ("billing", "missing", "TOPIC_NOT_FOUND", "nsquorum channel set missing billing http_receive=on"),
+            ("billing", "missing", "TOPIC_NOT_FOUND", "nsquorum channel set missing billing max_attempts=30"),
             ("shop", topic, "MISSING_RIGHT", f"nsquorum token new NAME --consume {topic}/billing"),
         ]:
             end = driver.client(**cluster.settings(account)).worker(name).end.take()

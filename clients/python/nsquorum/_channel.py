@@ -35,7 +35,7 @@ LAST_REPORT_TIMEOUT_S = 1
 EXTENSIONS_PER_LEASE = 3
 # After a failed extension.
 EXTENSION_PAUSE_S = 1
-ADVISED_SETTINGS = "http_receive=on max_attempts=30"
+ADVISED_LIMIT = "max_attempts=30"
 
 Items = list[dict[str, str]]
 
@@ -117,11 +117,12 @@ class Channel:
         return []
 
     def _advice(self, code: str) -> str:
-        command = f"nsquorum channel set {self.topic} {self.name} {ADVISED_SETTINGS}"
+        command = f"nsquorum channel set {self.topic} {self.name}"
         if code == "HTTP_RECEIVE_OFF":
-            return f". Run this, but keep any max_attempts that the channel has: {command}"
+            return f". If workers should read this channel, run: {command} http_receive=on"
         if code in ("CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND"):
-            return f". Check the spelling with `nsquorum channel list`. If the channel is new, run: {command}"
+            creation = f"{command} {ADVISED_LIMIT}"
+            return f". Check the spelling with `nsquorum channel list`. If the channel is new, run: {creation}"
         if code in ("MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN"):
             return f". Use a token from: nsquorum token new NAME --consume {self.full_name}"
         return ""

@@ -89,10 +89,9 @@ final class Channel {
     }
 
     private String advice(String code) {
-        String command = "nsquorum channel set " + topic + " " + settings.channel() + " http_receive=on";
+        String command = "nsquorum channel set " + topic + " " + settings.channel();
         return switch (code) {
-            case "HTTP_RECEIVE_OFF" ->
-                ". Run: " + command + " (and add " + ADVISED_LIMIT + " unless the channel has that setting)";
+            case "HTTP_RECEIVE_OFF" -> ". If workers should read this channel, run: " + command + " http_receive=on";
             case "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND" ->
                 ". The name may be misspelt. If it is right, run: " + command + " " + ADVISED_LIMIT;
             case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN" ->
