@@ -394,18 +394,6 @@ impl TopicChange {
         }
     }
 
-    /// Which dead letters, given-up messages or retries it takes.
-    pub const fn selection(&self) -> Option<&Selection> {
-        match self {
-            Self::Retry(_, selection)
-            | Self::Redrive(_, selection)
-            | Self::RedriveGivenUp(_, selection)
-            | Self::DiscardGivenUp(_, selection)
-            | Self::Discard(_, selection) => Some(selection),
-            _ => None,
-        }
-    }
-
     /// Whether it changes settings, and so creates its topic if that is missing.
     pub const fn is_of_settings(&self) -> bool {
         matches!(self, Self::Configure { .. } | Self::SetUp(_))

@@ -201,8 +201,7 @@ pub struct Resend {
     pub age_ms: u64,
     /// What became of it when it first arrived.
     pub first_verdict: FirstVerdict,
-    /// If it was dropped: the id of the message that had its key. Only for a node that
-    /// [reads it](ForwardAnswer::reads_originals).
+    /// If it was dropped: the id of the message that had its key.
     pub original: Option<u64>,
 }
 
@@ -286,9 +285,6 @@ pub struct ForwardAnswer {
     /// Of the dropped messages, if the request has a mark.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub originals: Vec<Original>,
-    /// Always true. A host of the previous release sends [`Resend::original`] only after it has seen this.
-    #[serde(default)]
-    pub reads_originals: bool,
     /// What the topic lacks, if the expected mark lies there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,

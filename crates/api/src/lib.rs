@@ -58,8 +58,5 @@ pub const NOT_LEADER_HEADER: &str = "x-nsq-not-leader";
 /// Header of a request that a client sends to this node only to find a topic's leader. A forwarding node refuses it.
 pub const SEEKS_LEADER_HEADER: &str = "x-nsq-seeks-leader";
 
-/// Header of the answer to `/mpub`: the header of the request that has had no effect.
-pub const IGNORED_HEADER: &str = "x-nsq-ignored";
-
 /// Header of a request to `/pub`: a dedup key.
 pub const IDEMPOTENCY_KEY_HEADER: &str = "idempotency-key";

@@ -11,14 +11,14 @@ use crate::FeatureLevel;
 /// Each feature level has a version of its own, so that a link refuses a node that is too old. A new field needs no
 /// other change: a node that does not know it skips it. A new kind of message, or another meaning of an old one, is
 /// sent only over a link that has the new version, or in a cluster that has the new level.
-pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 13..=14;
+pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 14..=14;
 
 /// Leaders write at the cluster's level, which all nodes know. Lower levels than these two occur only in stored data,
 /// so only the code that applies those data has names for them.
 impl FeatureLevel {
     /// The level of the previous release, and the lowest at which a cluster serves. While it is held, nothing may be
     /// stored that the previous release cannot read or would forget to the user's harm, also not by `restore`.
-    pub const PREVIOUS: Self = Self::new(16);
+    pub const PREVIOUS: Self = Self::new(17);
 
     /// The highest level that this release can apply, which a node announces unless it holds a lower one.
     ///

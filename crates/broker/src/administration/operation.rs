@@ -3,8 +3,7 @@
 use nsquorum_api::export::{Page, PageStart};
 use nsquorum_api::v1::Groups;
 use nsquorum_api::{
-    ChangeOptions, Effect, Error, ErrorCode, Grouping, Id, Message, Read, Selection, SettingValues, TopicChange,
-    TopicSettings,
+    ChangeOptions, Effect, Error, ErrorCode, Grouping, Id, Message, Read, SettingValues, TopicChange, TopicSettings,
 };
 use nsquorum_ids::{Gap, Mark, Witness};
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -88,16 +87,6 @@ impl Operation {
             Self::Consume(_, Consumption::Settle { items, .. }) => items
                 .iter()
                 .any(|item| matches!(item.step, LeaseStep::End(outcome) if outcome != LeaseOutcome::Finished)),
-            _ => false,
-        }
-    }
-
-    /// A leader of the previous release would ignore the reason, and take all messages.
-    pub(crate) const fn selects_by_reason(&self) -> bool {
-        match self {
-            Self::Groups(_) => true,
-            Self::Read(Read::Messages(peek)) => peek.matching.is_some(),
-            Self::Change(change, _) => matches!(change.selection(), Some(Selection::Matching(..))),
             _ => false,
         }
     }

@@ -8,7 +8,7 @@ use nsquorum_api::v1::Groups;
 use nsquorum_api::{
     ChangeOptions, Effect, Error, ErrorCode, Grouping, Id, Message, Peek, Read, TopicChange, TopicSettings,
 };
-use nsquorum_ids::{FeatureLevel, Gap, Mark, Witness};
+use nsquorum_ids::{Gap, Mark, Witness};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Settings;
 use tokio::sync::oneshot;
@@ -192,13 +192,6 @@ impl Leaders {
     }
 
     pub(super) async fn ask(&self, topic: &TopicName, operation: Operation) -> OperationResult {
-        if operation.selects_by_reason() && !self.cluster.has_current_level() {
-            let why = format!(
-                "groups and matches of reasons need feature level {}",
-                FeatureLevel::CURRENT
-            );
-            return Err(ErrorCode::UpgradeNotFinished.because(why));
-        }
         let outcome = if operation.has_effect() {
             "; it may still happen"
         } else {

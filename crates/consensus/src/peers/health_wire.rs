@@ -57,7 +57,6 @@ pub(super) fn report_to_wire(aged: &AgedReport) -> generated::HealthReport {
         reaches_majority: report.reaches_majority,
         disk: disk as i32,
         doubtful_links: report.doubtful_links.iter().map(|node| node.get()).collect(),
-        measures_link_delays: true,
         link_delays: report
             .link_delays_ms
             .iter()
@@ -180,7 +179,6 @@ mod tests {
                     disk,
                     doubtful_links: vec![5, 6],
                     stuck_links: vec![6],
-                    measures_link_delays: true,
                     link_delays: vec![generated::LinkDelay { node: 7, millis: 8 }],
                 };
                 let relayed = report_from_wire(wire.clone()).as_ref().map(report_to_wire);

@@ -5,7 +5,7 @@ use nsquorum_api::v1::{
     ActionKind as Kind, Channel, Failure, GetAudit, GetChannel, GetChannels, GetMessage, GetMessages, Group,
     MessageDetail, Messages, Sort,
 };
-use nsquorum_api::{ErrorCode, Id, Message, StateFilter};
+use nsquorum_api::{Id, Message, StateFilter};
 use nsquorum_display::{counted, number};
 
 use super::parts::{self, channel_href, channel_name, count, message_id, row_class};
@@ -86,14 +86,11 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         ..GetAudit::default()
     });
     let (groups, detail, trail) = join3(letters::groups(query, None, context.source), detail, trail).await;
-    let groups = match groups {
-        Err(failure) if failure.code != ErrorCode::UpgradeNotFinished => return Err(failure),
-        groups => groups,
-    };
+    let groups = groups?.groups;
     let channel = detail?.channel;
-    let chosen = match &groups {
-        Ok(all) if query.trimmed("match").is_none() => letters::chosen(query, &all.groups),
-        _ => None,
+    let chosen = match query.trimmed("match") {
+        None => letters::chosen(query, &groups),
+        Some(_) => None,
     };
     let matching = letters::matching(query, chosen);
 
@@ -129,11 +126,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     }
     let layout = if reading.is_some() { "mail" } else { "" };
     let cards = [Block::Group("card open", list)].into_iter().chain(reading).collect();
-    let reasons = match &groups {
-        Ok(all) => reasons(context, &all.groups, chosen),
-        Err(failure) => Some(Block::Card("Reasons", Line::default(), vec![parts::failed(failure)])),
-    };
-    let blocks = reasons
+    let blocks = reasons(context, &groups, chosen)
         .into_iter()
         .chain([Block::Group(layout, cards)])
         .chain(audit::card(context, trail, channel_href("audit", topic, name)))

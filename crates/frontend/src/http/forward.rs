@@ -111,7 +111,6 @@ impl HttpFrontend {
 
     fn forward_reply(&self, mut answer: ForwardAnswer) -> HttpResult {
         answer.max_msg_size = self.config.limits.max_msg_size as u64;
-        answer.reads_originals = true;
         answer.cluster = Some(self.broker.cluster().cluster_identity(self.admin.cluster));
         Reply::serialized(&answer)
     }

@@ -10,7 +10,7 @@ use nsquorum_access::{Need, Target};
 use nsquorum_admin::{channel_argument, nsqd_refusal, topic_argument};
 use nsquorum_api::{
     DUPLICATE_HEADER, DUPLICATES_HEADER, Effect, Error, ErrorCode, HEADERS_HEADER, ID_HEADER, IDEMPOTENCY_KEY_HEADER,
-    IGNORED_HEADER, MESSAGE_ID_HEADER,
+    MESSAGE_ID_HEADER,
 };
 use nsquorum_broker::{
     Admitted, Arriving, Broker, CreateError, MANY_MESSAGES, PublishError, PublishTicket, Publisher, Receipt,
@@ -79,12 +79,11 @@ impl HttpFrontend {
         })
     }
 
-    /// The call that the header `Idempotency-Key` names, if the cluster can check it.
+    /// The call that the header `Idempotency-Key` names.
     fn call_of(&self, request: &Request, keys: &GivenKeys, bodies: &[Bytes]) -> Option<Call> {
         let key = GivenKeys::default()
             .with_idempotency_key(request.headers().get(IDEMPOTENCY_KEY_HEADER)?.as_bytes())
-            .idempotency_key
-            .filter(|_| self.broker.cluster().has_current_level())?;
+            .idempotency_key?;
         let is_long = bodies.iter().map(Bytes::len).sum::<usize>() > HASHED_AT_ONCE_BYTES_MAX;
         Some(run_long(is_long, || Call::of_idempotency_key(&key, keys, bodies)))
     }
@@ -137,9 +136,6 @@ impl HttpFrontend {
         }
         let mut headers = confirmation_of(&keys.headers);
         keys.call = self.call_of(request, &keys, &bodies);
-        if keys.call.is_none() && request.headers().contains_key(IDEMPOTENCY_KEY_HEADER) {
-            headers.push((IGNORED_HEADER, "Idempotency-Key".to_owned()));
-        }
         let published = self
             .publish(request, (&topic, None, keys), undelayed(bodies), admitted)
             .await;

@@ -2,7 +2,7 @@
 
 use nsquorum_admin::topic_argument;
 use nsquorum_api::{ErrorCode, Id};
-use nsquorum_broker::{MANY_MESSAGES, PublishError, Receipt, publish_bytes};
+use nsquorum_broker::{MANY_MESSAGES, Receipt, publish_bytes};
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, HttpError, Reply, Request, StatusCode};
 use nsquorum_protocol::{Call, CallBody, GivenKeys, Headers, InvalidCall, InvalidKeys};
@@ -17,7 +17,7 @@ const OVERHEAD_BYTES_MAX: usize = 4 * Headers::BATCH_BYTES_MAX;
 
 #[derive(Serialize)]
 struct Published {
-    /// Whether the call's id was checked.
+    /// Says that the call's id was checked. The libraries of 0.7.0 fail without it.
     once: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<Id>,
@@ -71,13 +71,7 @@ impl HttpFrontend {
                 return Ok(refusal(&code_of(why).because(why)));
             }
         };
-        let once = self.broker.cluster().has_current_level();
-        let is_repeat = given.call.is_some_and(Call::is_repeat);
-        if !once && !given.each.is_empty() {
-            let why = "the messages of a batch can differ in keys or headers only from feature level 17 on";
-            return Ok(refusal(&ErrorCode::UpgradeNotFinished.because(why)));
-        }
-        given.call = given.call.filter(|_| once).map(|call| self.with_true_age(call));
+        given.call = given.call.map(|call| self.with_true_age(call));
         let delays = messages.iter().map(|(_, defer_ms)| *defer_ms);
         let (delay_ms, place) = delays.zip(1_usize..).max().unwrap_or_default();
         if let Err(error) = self.check_delay(delay_ms, &topic).await {
@@ -92,12 +86,14 @@ impl HttpFrontend {
             Ok(Receipt::Checked { id, duplicates }) => (Some(id), Some(duplicates)),
             Ok(Receipt::Stored(id)) => (Some(id), None),
             Ok(_) => (None, None),
-            // Without its id, the message in flight is taken for the call's own, whose answer was lost.
-            Err(PublishError::DuplicateInFlight(id)) if is_repeat && !once && count == 1 => (Some(id), Some(1)),
             Err(error) => return publish_error(error),
         };
         // The cluster gives a forwarded message another id.
         let id = id.filter(|_| !self.broker.forwards());
-        Reply::serialized(&Published { once, id, duplicates })
+        Reply::serialized(&Published {
+            once: true,
+            id,
+            duplicates,
+        })
     }
 }

@@ -173,9 +173,8 @@ impl HttpFrontend {
             signing: self.signing()?,
             of,
         };
-        // A leader of the previous release does not know which settings forbid it.
         let allows_more = |last: &Polled| last.delivery.allows_prefetch && !last.delivery.is_last_attempt;
-        let prefetch = self.broker.cluster().has_current_level() && answer.messages.last().is_some_and(allows_more);
+        let prefetch = answer.messages.last().is_some_and(allows_more);
         let messages = answer.messages.into_iter().map(|Polled { group, id, delivery }| {
             let keys = delivery.keys.as_deref().cloned().unwrap_or_default();
             if crc32c::crc32c(&delivery.body) != delivery.crc32c || !keys.headers.is_intact() {
@@ -252,11 +251,9 @@ impl HttpFrontend {
             (SettleAction::Retry, Some(delay), None, _) => {
                 time.insert(AskedTime::up_to(delay, delay_max)).delay_step(false)
             }
-            (SettleAction::Later, delay, None, _) if self.broker.cluster().has_current_level() => time
+            (SettleAction::Later, delay, None, _) => time
                 .insert(AskedTime::up_to(delay.unwrap_or_default(), delay_max))
                 .delay_step(true),
-            // It costs an attempt here, so a short delay would use them all up.
-            (SettleAction::Later, _, None, _) => LeaseStep::End(LeaseOutcome::Requeued { delay_ms: 0 }),
             (SettleAction::Bury, None, None, _) => LeaseStep::End(LeaseOutcome::Buried),
             (SettleAction::Extend, None, lease, None) => {
                 let lease = lease.unwrap_or(Duration::from_millis(limits.msg_timeout_ms));

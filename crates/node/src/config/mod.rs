@@ -15,7 +15,6 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, FromArgMatches as _};
-use nsquorum_ids::FeatureLevel;
 
 pub use example::example;
 pub use file::{line_finder, read_text, scalar};
@@ -60,13 +59,6 @@ impl Configuration {
         let given = Self::parse(&sources).args;
         if given.has_accounts() {
             sources.default_to("client-networks", "all");
-        }
-        // The previous release would meet pins that nobody has asked it for.
-        if given
-            .hold_feature_level
-            .is_some_and(|held| held <= FeatureLevel::PREVIOUS)
-        {
-            sources.default_to("pin-settings", "false");
         }
         sources.judge_slips();
         let mut contradictions = given.contradictions();

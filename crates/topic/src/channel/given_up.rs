@@ -31,7 +31,7 @@ pub struct GivenUpMessage {
     pub failure: Option<Failure>,
     /// Whether it had failed again after that reason, without one.
     pub is_reason_earlier: bool,
-    /// The log clock, without the time between leaders. The previous release lets the message expire by it.
+    /// The log clock, without the time between leaders. Only the state's encoding needs it.
     time_without_downtime: LogTime,
 }
 

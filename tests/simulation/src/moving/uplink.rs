@@ -103,7 +103,6 @@ async fn serve(broker: Broker, id: ClusterId, request: ForwardRequest, account: 
             .await?;
     }
     answer.cluster = Some(cluster);
-    answer.reads_originals = true;
     Ok(answer)
 }
 

@@ -58,12 +58,6 @@ impl ClusterHandle {
             .map_or_else(|| self.environment.clock.wall(), |cluster| cluster.wall_time())
     }
 
-    /// Whether the cluster writes at this release's feature level, which its new features need.
-    pub fn has_current_level(&self) -> bool {
-        let level = self.get().map(|cluster| cluster.metadata().borrow().feature_level());
-        level >= Some(nsquorum_ids::FeatureLevel::CURRENT)
-    }
-
     /// The key with which receipts are signed, once the cluster has one.
     pub fn receipt_key(&self) -> Option<nsquorum_consensus::ReceiptKey> {
         self.get()?.metadata().borrow().receipt_key().cloned()

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_topic::{Attempts, Channel, Event, LeaseChange, LogTime, RequeueCause, RetrySchedule, TopicState};
 
 use super::finishing::{FinishVerdict, decide_finish, drop_cause};
@@ -45,10 +44,6 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     let mut event = *event;
     if held.is_some_and(|held| held.is_doubtful) && !event.outcome.is_final() {
         event.outcome = LeaseOutcome::Returned;
-    }
-    // The worker's node has seen the level rise before this one.
-    if matches!(event.outcome, LeaseOutcome::Later { .. }) && shared.context.feature_level < FeatureLevel::CURRENT {
-        event.outcome = LeaseOutcome::Requeued { delay_ms: 0 };
     }
     let holder = match event.outcome {
         LeaseOutcome::Finished | LeaseOutcome::Dropped(_) | LeaseOutcome::Returned => Box::default(),

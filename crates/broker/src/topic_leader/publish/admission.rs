@@ -2,7 +2,6 @@
 
 use std::ops::ControlFlow;
 
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::{SpaceState, StorageError};
 
@@ -142,10 +141,6 @@ fn publish_refusal(publish: &Publish, shared: &Shared<'_>) -> Option<PublishErro
         .is_some_and(|forwarded| shared.pipeline.has_run(forwarded.run))
     {
         return Some(PublishError::RunBusy);
-    }
-    // The producer's node has seen the level rise before this one.
-    if publish.given.call.is_some() && shared.context.feature_level < FeatureLevel::CURRENT {
-        return Some(PublishError::TimedOut);
     }
     if shared.context.is_stopped {
         return Some(PublishError::Stopped);

@@ -22,8 +22,7 @@ struct OpenCall {
     number: u128,
     first_try_at: Duration,
     tried_at: Duration,
-    /// `None` inside: the node's cluster does not check ids yet, so nothing was sent.
-    answer: Option<Receiver<Option<Result<(), PublishError>>>>,
+    answer: Option<Receiver<Result<(), PublishError>>>,
 }
 
 pub(super) struct Calling {
@@ -61,12 +60,12 @@ impl Calling {
         let now = world.now();
         for mut call in std::mem::take(&mut self.open) {
             match call.answer.as_ref().map(Receiver::try_recv) {
-                Some(Ok(Some(Ok(())))) if is_draining || self.dice.percent(90) => {
+                Some(Ok(Ok(()))) if is_draining || self.dice.percent(90) => {
                     self.answered.push(call.number);
                     continue;
                 }
                 // The producer gives up, as a library does.
-                Some(Ok(Some(Err(PublishError::CallForgotten)) | None)) => continue,
+                Some(Ok(Err(PublishError::CallForgotten))) => continue,
                 Some(Err(TryRecvError::Empty)) if now < call.tried_at + PATIENCE || is_draining => {}
                 _ if now < call.tried_at + PATIENCE / 10 => {}
                 _ => {
@@ -106,10 +105,7 @@ impl Calling {
             };
             let now = LogTime::new(broker.environment().clock.wall().as_nanos());
             let messages = vec![NewMessage::new(id.to_string().into(), now)];
-            if !broker.cluster().has_current_level() {
-                return None;
-            }
-            Some(broker.publish_with_keys(&topic(), given, messages, None, None).await)
+            broker.publish_with_keys(&topic(), given, messages, None, None).await
         });
     }
 

@@ -215,18 +215,14 @@ fn at_the_end_of_their_budget_the_topic_refuses_publishes_and_delivers_on() {
 }
 
 #[test]
-fn a_channel_may_drop_them_from_level_17_on() {
+fn a_channel_may_drop_them() {
     let mut rig = Rig::new("");
-    let drop = || TopicChange::Configure {
+    let drop = TopicChange::Configure {
         channel: None,
         settings: vec![("given_up".to_owned(), "drop".to_owned())],
         force: false,
     };
-    rig.roles.set_feature_level(FeatureLevel::PREVIOUS);
-    let refusal = rig.change(drop(), ChangeOptions::default()).unwrap_err();
-    assert_eq!(refusal.code, ErrorCode::UpgradeNotFinished);
-    rig.roles.set_feature_level(FeatureLevel::CURRENT);
-    rig.change(drop(), ChangeOptions::default()).unwrap();
+    rig.change(drop, ChangeOptions::default()).unwrap();
     rig.publish("a");
     let worker = rig.subscribe("billing", 1);
     give_up(&mut rig, worker, 1);
