@@ -77,6 +77,15 @@ def batch(bodies: list[bytes]) -> bytes:
     return struct.pack(">i", len(bodies)) + b"".join(struct.pack(">i", len(body)) + body for body in bodies)
 
 
+def call(call_id: bytes, messages: list[tuple[str, bytes]], is_retry: bool) -> bytes:
+    """The body of /publish. The id has 16 bytes, and each message has a query with its keys and headers."""
+    age_ms = 1 if is_retry else 0
+    encoded = call_id + struct.pack(">II", age_ms, len(messages))
+    for query, body in messages:
+        encoded += struct.pack(">II", 0, len(query)) + query.encode() + struct.pack(">I", len(body)) + body
+    return encoded
+
+
 class Answer(NamedTuple):
     status: int
     content_type: str

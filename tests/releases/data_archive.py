@@ -8,6 +8,9 @@ from typing import Any, NotRequired, TypedDict
 FILE = "data.tar.xz"
 # A node needs none of these, and the logs name the machine that wrote them.
 LEFT_OUT = ("ballast", "graveyard", "cluster.json", "node-?.log", "LOG", "LOG.old.*")
+# Defaults that may change. expected.json has each setting under the key `OWNER NAME`, also if nobody has written it.
+# There, these values are always defaults. `data_dead_letters` checks that a written value stays.
+UNPROMISED_DEFAULTS = [("http_receive", "off")]
 
 # By message id: the lowest and the highest `attempts` of the next delivery, and the Unix time when it is due, or 0.
 Pending = dict[str, tuple[int, int, float]]
@@ -57,10 +60,15 @@ def pack(folder: Path, release: Path) -> None:
             archive.add(path, path.name, filter=portable)
 
 
+def without_unpromised_defaults(fields: dict[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in fields.items() if (key.split(" ")[-1], value) not in UNPROMISED_DEFAULTS}
+
+
 def unpack(release: Path, folder: Path) -> dict[str, Any]:
     """Returns the expected contents by case."""
     with tarfile.open(release / FILE) as archive:
         archive.extraction_filter = lambda member, _: member  # the modes are part of what the release wrote
         archive.extractall(folder)
-    cases: dict[str, Any] = json.loads((folder / "expected.json").read_text())["cases"]
+    expected = json.loads((folder / "expected.json").read_text(), object_hook=without_unpromised_defaults)
+    cases: dict[str, Any] = expected["cases"]
     return cases

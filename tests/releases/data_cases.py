@@ -37,6 +37,9 @@ Holds = Literal[
     "fair",
     "pins",
     "addresses",
+    "calls",
+    "dead-letters",
+    "pair",
 ]
 
 
@@ -58,6 +61,7 @@ CASES = {
     "three-killed": Case("serve", 3, "kill", 27300),
     "three-stopped": Case("serve", 3, "stop", 27200),
     "encrypted-three-killed": Case("serve", 3, "kill", 27400, is_encrypted=True),
+    "pair": Case("serve", 2, "kill", 27960, holds="pair"),
     "points": Case("serve", 1, "stop", 27120, holds="points"),
     "encrypted-points": Case("serve", 1, "stop", 27130, holds="points", is_encrypted=True),
     "one-stopped": Case("serve", 1, "stop", 27000, compared_at_start=2),
@@ -71,10 +75,12 @@ CASES = {
     "leases": Case("serve", 1, "kill", 27890, holds="leases"),
     "pins": Case("serve", 1, "kill", 27910, holds="pins"),
     "addresses": Case("serve", 1, "kill", 27920, holds="addresses"),
+    "dead-letters": Case("serve", 1, "kill", 27950, holds="dead-letters"),
     "moving": Case("serve", 1, "kill", 27190, holds="moving"),
     "outcomes": Case("serve", 1, "kill", 27820, holds="outcomes"),
     "held": Case("serve", 1, "kill", 27880, holds="held"),
     "fair": Case("serve", 1, "kill", 27900, holds="fair"),
+    "calls": Case("serve", 1, "kill", 27940, holds="calls"),
     "export": Case("serve", 1, "stop", 27150, holds="export"),
     "accounts": Case("serve", 1, "stop", 27160, holds="accounts"),
 }

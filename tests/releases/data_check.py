@@ -14,6 +14,8 @@ from harness.ports import port_of
 import data_accounts
 import data_addresses
 import data_archive
+import data_calls
+import data_dead_letters
 import data_erasing
 import data_export
 import data_failures
@@ -25,6 +27,7 @@ import data_keys
 import data_leases
 import data_moving
 import data_outcomes
+import data_pair
 import data_pins
 import data_points
 import data_resending
@@ -88,7 +91,7 @@ def check_topics(programs: Programs, release: Path, case: Case, folder: Path, co
             compare_up_ports(nodes, release, base_port, peers)
         compare_stats(nodes, contents)
         if start == case.compared_at_start:
-            deliveries = compare_messages(nodes, contents, is_restored=case.ending == "backup")
+            deliveries = compare_messages(nodes, contents)
             if "with_settings" in contents:
                 data_settings.compare(nodes, contents["with_settings"])
             if "with_limit" in contents:
@@ -150,6 +153,16 @@ def check_case(programs: Programs, release: Path, case: Case, folder: Path, expe
         case "addresses":
             verify(programs, folder / "host" / "node-1")
             return data_addresses.compare(programs, case, folder, expected)
+        case "calls":
+            verify(programs, folder / "node-1")
+            return data_calls.compare(programs, case, folder, expected)
+        case "dead-letters":
+            verify(programs, folder / "node-1")
+            return data_dead_letters.compare(programs, case, folder, expected)
+        case "pair":
+            for directory in (*node_directories(case, folder), folder / data_pair.RESTORED / "node-1"):
+                verify(programs, directory)
+            return data_pair.compare(programs, case, folder, expected)
 
 
 def report_case(release: Path, folder: Path, expected: Any, scratch: Path) -> bool:

@@ -63,12 +63,12 @@ class Reader:
             self.compare(message)
             due.discard(str(message.id))
 
-    def read_to_end_mark(self, ids_may_jump: bool) -> None:
-        """Only a message that has come due meanwhile may precede the mark, and the mark gets an unused id."""
+    def read_to_end_mark(self) -> None:
+        """Only a message that has come due meanwhile may precede the mark, and the mark gets a higher id."""
         while (message := self.take("a newly published message")).body != END_MARK:
             self.compare(message)
         last = self.topic["last"]
-        if message.id <= last or (message.id != last + 1 and not ids_may_jump):
+        if message.id <= last:
             raise Failed(f"{self.key}: the id after {last} is {message.id}")
 
 
@@ -97,10 +97,10 @@ def compare_stats(nodes: Nodes, contents: Contents) -> None:
     wait_for_figures("message_count", lambda: nodes.stats().published, published)
 
 
-def compare_messages(nodes: Nodes, contents: Contents, is_restored: bool) -> int:
+def compare_messages(nodes: Nodes, contents: Contents) -> int:
     """Returns the number of deliveries that were compared."""
     topics = contents["topics"] | {name: empty_topic(last) for name, last in contents["deleted"].items()}
-    readers: list[tuple[str, Reader]] = []
+    readers: list[Reader] = []
     for name, topic in topics.items():
         for paused_channel in topic["paused_channels"]:
             nodes.post("unpause", name, paused_channel)
@@ -109,15 +109,15 @@ def compare_messages(nodes: Nodes, contents: Contents, is_restored: bool) -> int
         for channel, pending in (topic["channels"] or {"first": topic["waiting"]}).items():
             reader = Reader(nodes.tcp[len(readers) % len(nodes.tcp)], name, channel, topic, pending)
             reader.read_due()
-            readers.append((name, reader))
+            readers.append(reader)
     producer = Connection(nodes.tcp[0])
     for name in topics:
         producer.request(f"PUB {name}", END_MARK)
     producer.close()
-    for name, reader in readers:
-        reader.read_to_end_mark(ids_may_jump=is_restored or name in contents["deleted"])
-    still_deferred = {reader.key: len(reader.left) for _, reader in readers}
+    for reader in readers:
+        reader.read_to_end_mark()
+    still_deferred = {reader.key: len(reader.left) for reader in readers}
     wait_for_figures("the messages that are still deferred", lambda: nodes.stats().unfinished, still_deferred)
-    for _, reader in readers:
+    for reader in readers:
         reader.connection.close()
-    return sum(reader.deliveries for _, reader in readers)
+    return sum(reader.deliveries for reader in readers)

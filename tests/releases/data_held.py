@@ -12,7 +12,7 @@ from client import get
 from data_cases import Case, Nodes
 from programs import SMALL_BUDGET, Programs, expect_equal
 
-HELD_LEVEL = 15  # the level of the release before the recorded one
+HELD_LEVEL = 16  # the level of the release before the recorded one
 
 
 class Held(TypedDict):

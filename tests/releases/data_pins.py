@@ -14,6 +14,7 @@ from programs import Programs, expect_equal, serve_arguments
 
 LARGE_MESSAGES = ["--max-msg-size", "2MiB"]
 OTHER_PINNED = ["--erase-within", "36500d", "--audit-topic", "audit"]
+NO_NEW_PINS = "--pin-settings=false"
 
 Pins = dict[str, object]  # by the name of the flag
 
@@ -33,7 +34,8 @@ def record(programs: Programs, case: Case, folder: Path) -> Pins:
 
 def expect_lockout(programs: Programs, case: Case, folder: Path) -> None:
     """A node that lacks LARGE_MESSAGES is weaker than the pins."""
-    node = programs.start("nsquorum", *serve_arguments(folder / "node-1", case.first_port), *LONG_DELAYS, *OTHER_PINNED)
+    flags = [*LONG_DELAYS, *OTHER_PINNED, NO_NEW_PINS]
+    node = programs.start("nsquorum", *serve_arguments(folder / "node-1", case.first_port), *flags)
     wait_for("the weaker node to log the pin that it lacks", lambda: "--unpin max-msg-size" in node.text())
     answer = ask(case.first_port + 1, "POST", "/pub?topic=t&wait=false", b"x")
     expect_equal("the status of a publish to the weaker node", answer.status, 503)
@@ -41,12 +43,12 @@ def expect_lockout(programs: Programs, case: Case, folder: Path) -> None:
 
 
 def compare(programs: Programs, case: Case, folder: Path, recorded: Pins) -> str:
-    """No node has --pin-settings, so all pins are stored ones."""
+    """No node makes new pins, so all pins are stored ones."""
     restored = programs.directory / "restored"
     restore(programs, folder / BACKUP, restored)
     for place in (folder, restored):
         expect_lockout(programs, case, place)
-        nodes = Nodes(programs, case, place, *LARGE_MESSAGES, *OTHER_PINNED)
+        nodes = Nodes(programs, case, place, *LARGE_MESSAGES, *OTHER_PINNED, NO_NEW_PINS)
         expect_equal(f"{place.name}: the pins", pins(nodes), recorded)
         nodes.end()
     return f"{len(recorded)} pins of a node and its backup"

@@ -89,7 +89,7 @@ def compare(programs: Programs, case: Case, folder: Path, points: Points) -> str
         expect_equal(f"whether {moment['time']} is a cut", report["cut"], True)
         nodes = Nodes(programs, case, target, *keys)
         compare_stats(nodes, moment["contents"])
-        compare_messages(nodes, moment["contents"], is_restored=True)
+        compare_messages(nodes, moment["contents"])
         expect_duplicate(nodes, f"/pub?topic={KEYED}&dedup_key={number}", b"x", number)
         expect_new(nodes, f"/pub?topic={KEYED}&dedup_key={number + 1}", b"x")
         nodes.end()

@@ -12,6 +12,8 @@ from harness.waiting import wait_for
 import data_accounts
 import data_addresses
 import data_archive
+import data_calls
+import data_dead_letters
 import data_erasing
 import data_export
 import data_failures
@@ -23,6 +25,7 @@ import data_keys
 import data_leases
 import data_moving
 import data_outcomes
+import data_pair
 import data_pins
 import data_points
 import data_resending
@@ -153,6 +156,9 @@ def record_case(name: str, data: Path, scratch: Path) -> object:
         "fair": data_fair.record,
         "pins": data_pins.record,
         "addresses": data_addresses.record,
+        "calls": data_calls.record,
+        "dead-letters": data_dead_letters.record,
+        "pair": data_pair.record,
     }
     folder.mkdir()
     if case.is_encrypted:

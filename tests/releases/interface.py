@@ -15,6 +15,7 @@ import survey_admin
 import survey_applications
 import survey_backups
 import survey_billing
+import survey_calls
 import survey_cluster
 import survey_commands
 import survey_export
@@ -40,6 +41,7 @@ GROUPS: dict[str, list[Part]] = {
     "moving": [survey_moving.moving, survey_moving.forwarding],
     "resending": [survey_resending.resending],
     "billing": [survey_billing.billing, survey_billing.pins],
+    "calls": [survey_calls.calls, survey_calls.default_guards],
     "outcomes": [survey_outcomes.outcomes],
     "admin": [survey_admin.administration],
     "failures": [survey_failures.failures],

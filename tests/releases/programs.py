@@ -64,6 +64,7 @@ class Programs:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
+        self.environment = dict(ENVIRONMENT)
         self.started: list[Server] = []
         (directory / "bin").mkdir(parents=True)
         for name in ("nsquorum", "nsqd", "nsqlookupd"):
@@ -86,7 +87,7 @@ class Programs:
         return subprocess.run(
             [str(self.directory / "bin" / name), *arguments],
             cwd=self.directory,
-            env=ENVIRONMENT,
+            env=self.environment,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
@@ -112,7 +113,7 @@ class Programs:
             [self.directory / "bin" / name, *arguments],
             self.directory / f"server-{number}.log",
             cwd=cwd or self.directory,
-            env=ENVIRONMENT,
+            env=self.environment,
             start_new_session=True,
         )
         self.started.append(server)

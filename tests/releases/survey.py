@@ -34,14 +34,6 @@ class Survey(Programs):
         self.add(f"exit {what}: {result.returncode}")
         return result.stdout
 
-    def tail(self, what: str, *arguments: str) -> str:
-        """Notes the exit code of `tail` with a channel. After a usage error, returns the output with --consume."""
-        result = self.run("nsquorum", "tail", *arguments)
-        self.add(f"exit {what}: {result.returncode}")
-        if result.returncode == 2:
-            return self.exit_code(f"{what} --consume", "tail", *arguments, "--consume")
-        return result.stdout
-
     def json_command(self, command: str, *more: str) -> list[Any]:
         """Runs a command with --json, and notes its exit code and fields. `more` is left out of the facts."""
         output = self.exit_code(command, *command.split(), *more, "--json")

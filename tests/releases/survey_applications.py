@@ -17,7 +17,7 @@ TCP = 28840
 HTTP = 28841
 HTTPS = 28845
 AT_SERVER = ["--server", f"127.0.0.1:{HTTP}"]
-RELEASE_LEVEL = 16  # the feature level of the recorded release
+RELEASE_LEVEL = 17  # the feature level of the recorded release
 CHANNEL = "topic=h&channel=c"
 COMMANDS = f"""
     peek h, dead show h c --key k1, dead show h c --key none, dead redrive h c --key k1,

@@ -38,7 +38,7 @@ def tcp_limits(survey: Survey) -> None:
 
 def client_commands(survey: Survey, server_pid: int) -> None:
     survey.exit_code("pub", "pub", "cli", "hello", *AT_TCP)
-    printed = survey.tail("tail -n 1", "cli", "--channel", "c", "-n", "1", *AT_TCP)
+    printed = survey.exit_code("tail --consume", "tail", "cli", "--channel", "c", "-n", "1", "--consume", *AT_TCP)
     survey.add(f"text tail prints {printed!r}")
     survey.add("text status begins with " + survey.exit_code("status", "status", *AT_HTTP)[:2])
     short = ["--seconds", "0.3", "--warm-up", "0", "--raw-seconds", "0.05", "--drain-messages", "100", "--size", "16"]

@@ -20,7 +20,7 @@ KEEP = ["--forward-keep", "48h"]
 FORWARD = ["--forward-to", f"http://127.0.0.1:{HTTP}", "--node-name", "web1", *KEEP]
 COMMANDS = f"""
     hosts list, hosts forget web1, hosts adopt {OTHER_ID}, hosts adopt none, backup --to saved,
-    restore --from saved --topic t --as copy --paused --no-resend --one-cluster
+    restore --from saved --topic t --as copy --paused --no-resend
 """
 # Of a host with trouble, so that the cluster gives advice. The fields are in crates/api/src/host_report.rs.
 REPORT = {

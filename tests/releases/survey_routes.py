@@ -177,3 +177,11 @@ HEADERS = [
 DRILL = each("POST", "/pub?topic=t", b"x")
 HELD = each("POST", "/pub?topic=t /pub?topic=t&header.a=b", b"x")
 PLAIN_PORT = each("GET", "/stats")
+
+# For survey_calls.py, after l/c has a dead letter.
+GROUPS = [
+    *each("GET", "/api/v1/groups?topic=l&channel=c /messages?topic=l&channel=c&match=422"),
+    *each("GET", "/api/v1/messages?topic=l&channel=c&contains=invoice"),
+    *each("POST", "/channel/discard?topic=l&channel=c"),
+]
+DISCARD_ALL = each("POST", "/channel/discard?topic=l&channel=c&all=true")
