@@ -218,6 +218,7 @@ groups:
           summary: >-
             Channel {{ $labels.channel }} of topic {{ $labels.topic }} has dead letters ({{ $value }})
             {{- with $labels.host }} on host {{ . }}{{ end }}
+          description: Those that a client has given up may have been handled.
           manual: docs/operating/monitoring.md#nsquorumdeadletters
 
       - alert: NsquorumTopicFilling
@@ -232,21 +233,6 @@ groups:
             has reached 80% of its max_bytes
           manual: docs/operating/monitoring.md#nsquorumtopicfilling
 
-      - alert: NsquorumKeyExpires
-        expr: |
-          max by (job, topic) (nsquorum_affected{code="key_expires"})
-          or max by (job) (
-            nsquorum_problems{code="key_expires"}
-            unless on (job, instance, code) nsquorum_affected
-          ) > 0
-        for: 5m
-        labels: {severity: ticket}
-        annotations:
-          summary: >-
-            {{ with $labels.topic }}Topic {{ . }}{{ else }}A topic{{ end }} of {{ $labels.job }}
-            has messages that are deferred beyond its dedup_window
-          manual: docs/operating/monitoring.md#nsquorumkeyexpires
-
       - alert: NsquorumDoubtfulKeys
         expr: |
           max by (job, topic) (nsquorum_affected{code="doubtful_keys"})
@@ -260,20 +246,6 @@ groups:
             {{ with $labels.topic }}Topic {{ . }}{{ else }}A topic{{ end }} of {{ $labels.job }}
             takes keys from ambiguous or malformed XML
           manual: docs/operating/monitoring.md#nsquorumdoubtfulkeys
-
-      - alert: NsquorumRetryDropped
-        expr: |
-          max by (job, topic) (nsquorum_affected{code="retry_dropped"})
-          or max by (job) (
-            nsquorum_problems{code="retry_dropped"}
-            unless on (job, instance, code) nsquorum_affected
-          ) > 0
-        labels: {severity: ticket}
-        annotations:
-          summary: >-
-            {{ with $labels.topic }}Topic {{ . }}{{ else }}A topic{{ end }} of {{ $labels.job }}
-            has dropped a deferred duplicate that may be a consumer's retry
-          manual: docs/operating/monitoring.md#nsquorumretrydropped
 
       # A member names either a topic or a forwarding node.
       - alert: NsquorumEraseOverdue

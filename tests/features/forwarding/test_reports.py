@@ -9,7 +9,7 @@ import urllib.request
 from harness.http_client import answers, call
 from harness.waiting import wait_for
 
-from fixture import KEEP, SharedNodesTest, Site, invoice, until_equal
+from fixture import KEEP, SharedNodesTest, Site, until_equal
 
 HOLDINGS = {"waiting": 3, "is_behind": True, "dead_letters": 0}
 
@@ -56,13 +56,6 @@ class Reports(SharedNodesTest):
         wait_for("both warnings", lambda: all("/late" in node.advice().get("channel_refused", "") for node in nodes))
         self.cluster.ask("channel", "create", self.topic, "late")
         wait_for("their end", lambda: not any("channel_refused" in node.advice() for node in nodes))
-
-    def test_a_dropped_retry_is_reported_although_its_original_is_finished(self):
-        self.cluster.ask("topic", "set", self.topic, "dedup_key=json:/number")
-        self.cluster.publish(self.topic, [invoice(1)])
-        self.cluster.ask("channel", "empty", self.topic, "kept", "--yes")
-        self.host.post("/pub", invoice(1), topic=self.topic, defer=600_000)
-        wait_for("the warning", lambda: self.topic in self.cluster.problems("retry_dropped"))
 
     def test_a_bad_report_is_refused(self):
         channels = [{"topic": "a", "channel": "b"}] * 33

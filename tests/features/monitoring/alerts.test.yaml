@@ -423,20 +423,6 @@ tests:
         exp_samples:
           - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
 
-  - name: a message that is deferred beyond its key makes a ticket, until it is finished
-    interval: 1m
-    input_series:
-      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="key_expires",severity="warning"}'
-        values: '1x9 stale'
-    promql_expr_test:
-      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumKeyExpires",alertstate="firing"})
-        eval_time: 5m
-        exp_samples:
-          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
-      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumKeyExpires",alertstate="firing"})
-        eval_time: 10m
-        exp_samples: []
-
   - name: a doubtful key makes a ticket at once, because a change of leader ends the warning
     interval: 1m
     input_series:
@@ -448,20 +434,6 @@ tests:
         exp_samples:
           - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
       - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDoubtfulKeys",alertstate="firing"})
-        eval_time: 2m
-        exp_samples: []
-
-  - name: a dropped retry makes a ticket at once, because a change of leader ends the warning
-    interval: 1m
-    input_series:
-      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="retry_dropped",severity="warning"}'
-        values: '_ 1 stale'
-    promql_expr_test:
-      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumRetryDropped",alertstate="firing"})
-        eval_time: 1m
-        exp_samples:
-          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
-      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumRetryDropped",alertstate="firing"})
         eval_time: 2m
         exp_samples: []
 

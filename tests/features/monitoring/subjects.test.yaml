@@ -28,17 +28,9 @@ tests:
         values: '1x15'
       - series: 'nsquorum_affected{job="nsquorum",instance="a",code="topic_full",topic="t"}'
         values: '1x15'
-      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="key_expires"}'
-        values: '1x15'
-      - series: 'nsquorum_affected{job="nsquorum",instance="a",code="key_expires",topic="t"}'
-        values: '1x15'
       - series: 'nsquorum_problems{job="nsquorum",instance="a",code="doubtful_keys"}'
         values: '1x15'
       - series: 'nsquorum_affected{job="nsquorum",instance="a",code="doubtful_keys",topic="t"}'
-        values: '1x15'
-      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="retry_dropped"}'
-        values: '1x15'
-      - series: 'nsquorum_affected{job="nsquorum",instance="a",code="retry_dropped",topic="t"}'
         values: '1x15'
       - series: 'nsquorum_problems{job="nsquorum",instance="a",code="erase_overdue"}'
         values: '1x15'
@@ -87,13 +79,6 @@ tests:
             exp_annotations:
               summary: Topic t of nsquorum has reached 80% of its max_bytes
               manual: docs/operating/monitoring.md#nsquorumtopicfilling
-      - alertname: NsquorumKeyExpires
-        eval_time: 15m
-        exp_alerts:
-          - exp_labels: {job: nsquorum, topic: t, severity: ticket}
-            exp_annotations:
-              summary: Topic t of nsquorum has messages that are deferred beyond its dedup_window
-              manual: docs/operating/monitoring.md#nsquorumkeyexpires
       - alertname: NsquorumDoubtfulKeys
         eval_time: 15m
         exp_alerts:
@@ -101,13 +86,6 @@ tests:
             exp_annotations:
               summary: Topic t of nsquorum takes keys from ambiguous or malformed XML
               manual: docs/operating/monitoring.md#nsquorumdoubtfulkeys
-      - alertname: NsquorumRetryDropped
-        eval_time: 15m
-        exp_alerts:
-          - exp_labels: {job: nsquorum, topic: t, severity: ticket}
-            exp_annotations:
-              summary: Topic t of nsquorum has dropped a deferred duplicate that may be a consumer's retry
-              manual: docs/operating/monitoring.md#nsquorumretrydropped
       - alertname: NsquorumEraseOverdue
         eval_time: 15m
         exp_alerts:
@@ -139,6 +117,7 @@ tests:
           - exp_labels: {job: nsquorum-forwarding, topic: t, channel: c, host: h, severity: ticket}
             exp_annotations:
               summary: Channel c of topic t has dead letters (1) on host h
+              description: Those that a client has given up may have been handled.
               manual: docs/operating/monitoring.md#nsquorumdeadletters
       - alertname: NsquorumProducerRefused
         eval_time: 15m

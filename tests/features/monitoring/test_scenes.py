@@ -179,17 +179,6 @@ def a_key_is_taken_from_ambiguous_xml(cluster):
     assert cluster.prometheus.values('nsquorum_topic_doubtful_keys_total{topic="invoices"} == 1')
 
 
-def a_consumer_retries_by_publishing(cluster):
-    cluster.start(1, topic="dedup_key=body")
-    cluster.post("/pub?topic=invoices", "fails")
-    cluster.consumer().message()
-    # The cluster refuses such a publish, but a forwarding node has already answered it with OK.
-    host = cluster.enter_context(Cluster())
-    host.start_nodes(1, f"--forward-to=http://{cluster.nodes[0].http}")
-    host.post("/pub?topic=invoices&defer=60000", "fails")
-    cluster.expect("NsquorumRetryDropped", "OK.*", r"retry\s+with\s+REQ")
-
-
 def all_disks_are_full(cluster):
     cluster.start(3)
     cluster.kill(*cluster.nodes)
@@ -261,7 +250,6 @@ SCENES = [
     all_deliveries_fail_under_a_schedule,
     a_key_rule_refuses_one_publish,
     a_key_is_taken_from_ambiguous_xml,
-    a_consumer_retries_by_publishing,
     messages_are_parked_after_a_restart,
 ]
 

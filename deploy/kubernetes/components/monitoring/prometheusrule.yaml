@@ -194,6 +194,7 @@ spec:
             summary: >-
               Channel {{ $labels.channel }} of topic {{ $labels.topic }} has dead letters ({{ $value }})
               {{- with $labels.host }} on host {{ . }}{{ end }}
+            description: Those that a client has given up may have been handled.
             manual: docs/operating/monitoring.md#nsquorumdeadletters
         - alert: NsquorumTopicFilling
           expr: |
@@ -206,20 +207,6 @@ spec:
               {{ with $labels.topic }}Topic {{ . }}{{ else }}A topic{{ end }} of {{ $labels.job }}
               has reached 80% of its max_bytes
             manual: docs/operating/monitoring.md#nsquorumtopicfilling
-        - alert: NsquorumKeyExpires
-          expr: |
-            max by (job, topic) (nsquorum_affected{code="key_expires"})
-            or max by (job) (
-              nsquorum_problems{code="key_expires"}
-              unless on (job, instance, code) nsquorum_affected
-            ) > 0
-          for: 5m
-          labels: {severity: ticket}
-          annotations:
-            summary: >-
-              {{ with $labels.topic }}Topic {{ . }}{{ else }}A topic{{ end }} of {{ $labels.job }}
-              has messages that are deferred beyond its dedup_window
-            manual: docs/operating/monitoring.md#nsquorumkeyexpires
         - alert: NsquorumDoubtfulKeys
           expr: |
             max by (job, topic) (nsquorum_affected{code="doubtful_keys"})
@@ -233,19 +220,6 @@ spec:
               {{ with $labels.topic }}Topic {{ . }}{{ else }}A topic{{ end }} of {{ $labels.job }}
               takes keys from ambiguous or malformed XML
             manual: docs/operating/monitoring.md#nsquorumdoubtfulkeys
-        - alert: NsquorumRetryDropped
-          expr: |
-            max by (job, topic) (nsquorum_affected{code="retry_dropped"})
-            or max by (job) (
-              nsquorum_problems{code="retry_dropped"}
-              unless on (job, instance, code) nsquorum_affected
-            ) > 0
-          labels: {severity: ticket}
-          annotations:
-            summary: >-
-              {{ with $labels.topic }}Topic {{ . }}{{ else }}A topic{{ end }} of {{ $labels.job }}
-              has dropped a deferred duplicate that may be a consumer's retry
-            manual: docs/operating/monitoring.md#nsquorumretrydropped
         - alert: NsquorumEraseOverdue
           expr: |
             max by (job, topic) (nsquorum_affected{job!~"nsquorum-forwarding.*",code="erase_overdue",topic!=""})
