@@ -173,7 +173,7 @@ def main(binary: str, postgres_programs: str) -> None:
         stack.callback(up.stop)
         cluster = Cluster(binary, up)
         cluster.command("topic set invoices dedup_key=given order_key=given")
-        cluster.command("channel set invoices ledger order=on max_attempts=5 retry=1s,1h http_receive=on")
+        cluster.command("channel set invoices ledger order=on max_attempts=5 retry=1s,1h")
         database = stack.enter_context(postgres.server(Path(postgres_programs), folder / "postgres.log"))
         db = stack.enter_context(psycopg.connect(database, autocommit=True))
         provider = Provider()

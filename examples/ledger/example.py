@@ -95,7 +95,7 @@ def show(node: Node, database: str, db: psycopg.Connection) -> None:
         return found
 
     node.command("topic set invoices dedup_key=given order_key=given")
-    node.command("channel set invoices ledger order=on max_attempts=3 retry=1s http_receive=on")
+    node.command("channel set invoices ledger order=on max_attempts=3 retry=1s")
     node.command(SET_UP_CONFIRMATIONS)
 
     print(f"\n1. Billing issues {INVOICES} invoices. One is in CHF, which the ledger does not know.")

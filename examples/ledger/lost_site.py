@@ -193,7 +193,7 @@ def main(binary: str, postgres_programs: str, moto: str) -> None:
             site.callback(up.stop)
             cluster = Cluster(binary, up)
             cluster.command("topic set invoices dedup_key=given order_key=given")
-            cluster.command("channel set invoices ledger order=on max_attempts=3 retry=1s http_receive=on")
+            cluster.command("channel set invoices ledger order=on max_attempts=3 retry=1s")
             cluster.command(SET_UP_CONFIRMATIONS)
             cluster.command("topic set reminders dedup_key=given")
             cluster.command("pub reminders overdue --key MA-1")
