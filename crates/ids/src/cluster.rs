@@ -5,12 +5,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const RESTORED: [u8; 4] = [0xba, 0xc4, 0x0f, 0x01];
 const DRILL: [u8; 4] = [0xba, 0xc4, 0xd1, 0x11];
-const FROM_BACKUP: [u8; 2] = [0xba, 0xc4];
+const WAITS_FOR_SECOND_DISK: [u8; 2] = [0xba, 0xc4];
 
 /// A cluster's number: 16 bytes, written as 32 hex digits. Directories of different clusters are never mixed up.
 ///
 /// A founded cluster's bytes are random. One that `restore` or `recover` has made has 2 random bytes, 2 that say
-/// whether it comes from a backup, its [generation](ClusterIdentity::generation), and 4 that say whether it is a drill.
+/// whether it waits for a second disk, its [generation](ClusterIdentity::generation), and 4 that mark a drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 #[display("{:032x}", u128::from_be_bytes(*_0))]
 pub struct ClusterId([u8; 16]);
@@ -45,22 +45,16 @@ impl ClusterId {
     /// Makes this random id that of a restored cluster.
     #[must_use]
     pub fn restored(mut self, generation: u64, is_drill: bool) -> Self {
+        self.0[2..4].copy_from_slice(&WAITS_FOR_SECOND_DISK);
         self.0[4..12].copy_from_slice(&generation.to_be_bytes());
         self.0[12..].copy_from_slice(if is_drill { &DRILL } else { &RESTORED });
         self
     }
 
-    /// Says in a [`restored`](Self::restored) id whether `restore` has made it, rather than `recover`.
-    #[must_use]
-    pub fn with_backup_mark(mut self, is_from_backup: bool) -> Self {
-        self.0[2..4].copy_from_slice(if is_from_backup { &FROM_BACKUP } else { &[0, 0] });
-        self
-    }
-
-    /// Whether the id has the mark of `restore`. Up to 0.6.0 those bytes were random, so one in 65,536 clusters that
-    /// were recovered then counts as restored, and refuses publishes that would have only one disk.
-    pub fn is_from_backup(self) -> bool {
-        self.0[2..4] == FROM_BACKUP && (self.0.ends_with(&RESTORED) || self.is_drill())
+    /// Whether the cluster refuses publishes that would have only one disk, if it had several nodes before. One that
+    /// `recover` has made up to 0.7.0 lacks this mark, and may have served alone ever since.
+    pub fn waits_for_second_disk(self) -> bool {
+        self.0[2..4] == WAITS_FOR_SECOND_DISK && (self.0.ends_with(&RESTORED) || self.is_drill())
     }
 
     /// Of a [`restored`](Self::restored) id: its generation, which is the time of the restore in microseconds.
@@ -109,15 +103,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mark_of_a_backup_changes_nothing_else_that_an_id_says() {
+    fn only_a_cluster_with_the_mark_waits_for_a_second_disk() {
         let lineage = ClusterId::new([1, 2, 0xba, 0xc4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16]);
-        assert!(!lineage.is_from_backup(), "a founded cluster's bytes are random");
-        for (is_drill, is_from_backup) in [(false, false), (false, true), (true, false), (true, true)] {
-            let plain = lineage.restored(77, is_drill);
-            let marked = plain.with_backup_mark(is_from_backup);
-            assert_eq!((marked.is_drill(), marked.is_from_backup()), (is_drill, is_from_backup));
-            let generation = |id| ClusterIdentity { id, lineage }.generation();
-            assert_eq!(generation(marked), generation(plain));
+        assert!(!lineage.waits_for_second_disk(), "a founded cluster's bytes are random");
+        for is_drill in [false, true] {
+            let id = ClusterId::new([7; 16]).restored(77, is_drill);
+            assert_eq!(
+                (id.is_drill(), id.waits_for_second_disk(), id.stamp()),
+                (is_drill, true, 77)
+            );
         }
+        let recovered_by_0_7_0 = ClusterId::parse("01020000000000000000004dbac40f01").unwrap();
+        assert_eq!(recovered_by_0_7_0.stamp(), 77);
+        assert!(!recovered_by_0_7_0.waits_for_second_disk());
     }
 }

@@ -11,7 +11,7 @@ use crate::FeatureLevel;
 /// Each feature level has a version of its own, so that a link refuses a node that is too old. A new field needs no
 /// other change: a node that does not know it skips it. A new kind of message, or another meaning of an old one, is
 /// sent only over a link that has the new version, or in a cluster that has the new level.
-pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 14..=14;
+pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 14..=15;
 
 /// Leaders write at the cluster's level, which all nodes know. Lower levels than these two occur only in stored data,
 /// so only the code that applies those data has names for them.
@@ -25,5 +25,5 @@ impl FeatureLevel {
     /// A new kind of entry, event or metadata command needs it, and so do a new field of a metadata command and another
     /// meaning of anything old. So does another encoding of a topic's state: releases with the same level compare
     /// digests of it.
-    pub const CURRENT: Self = Self::new(17);
+    pub const CURRENT: Self = Self::new(18);
 }

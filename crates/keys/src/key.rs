@@ -55,6 +55,15 @@ impl Key {
         Self(Bytes::copy_from_slice(&self.0))
     }
 
+    /// Under which the index has a message that was written into the log again. It is a row of its own, so that it
+    /// never replaces the row of a later message with this key.
+    #[must_use]
+    pub fn of_rewritten(&self) -> Self {
+        let mut bytes = self.0[..self.0.len().min(SECOND_KEY_PREFIX_BYTES)].to_vec();
+        bytes.extend(format!("\n{:X}", Sha256::digest(&self.0)).bytes());
+        Self(bytes.into())
+    }
+
     /// The dedup key for a message that reuses this one with another body. It begins like this key, so a search for
     /// this key finds both messages.
     #[must_use]

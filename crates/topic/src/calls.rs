@@ -12,10 +12,15 @@ const FIRST_TRIES: Bounds = Bounds {
     time_ms: 120_000,
     count: 262_144,
 };
-/// A frozen node can pass a first try on long after its repeat was stored.
+/// A frozen node can pass a first try on long after its repeat was stored, and a script retries when it runs again.
 const REPEATS: Bounds = Bounds {
     time_ms: 86_400_000,
+    count: 262_144,
+};
+/// Below version 13 of the state.
+const FEWER_REPEATS: Bounds = Bounds {
     count: 65_536,
+    ..REPEATS
 };
 /// Of one remembered id.
 const ENCODED_BYTES: u64 = 32;
@@ -104,6 +109,11 @@ impl Remembered {
         forgotten
     }
 
+    /// The end of time if it has no id.
+    fn oldest_at(&self) -> LogTime {
+        self.stored_at.front().map_or(LogTime::new(u64::MAX), |(_, at)| *at)
+    }
+
     fn empty_at(&self, bounds: Bounds) -> Option<LogTime> {
         self.stored_at.back().map(|(_, at)| at.plus_ms(bounds.time_ms))
     }
@@ -159,12 +169,23 @@ impl Calls {
         times.into_iter().flatten().min()
     }
 
-    pub(crate) fn record(&mut self, call: StoredCall, now: LogTime) {
+    /// How many ids are older at this time than a first try gets.
+    pub fn old_count(&self, now: LogTime) -> u64 {
+        let is_old = |(_, at): &(u128, LogTime)| at.plus_ms(FIRST_TRIES.time_ms) <= now;
+        self.repeats.stored_at.partition_point(is_old) as u64
+    }
+
+    /// Without `goes_by_age`, as below version 13 of the state, all first tries are replaced before any repeat.
+    pub(crate) fn record(&mut self, call: StoredCall, now: LogTime, goes_by_age: bool) {
         let replaced = if self.count() > SHRINKS_ABOVE { 2 } else { 1 };
-        for _ in (0..replaced).filter(|_| call.replaces_oldest) {
-            let forgotten = self.first_tries.forget_oldest();
-            let forgotten = forgotten.or_else(|| self.repeats.forget_oldest());
-            self.note_forgotten(forgotten);
+        if call.replaces_oldest && goes_by_age {
+            self.forget_oldest(replaced);
+        } else if call.replaces_oldest {
+            for _ in 0..replaced {
+                let forgotten = self.first_tries.forget_oldest();
+                let forgotten = forgotten.or_else(|| self.repeats.forget_oldest());
+                self.note_forgotten(forgotten);
+            }
         }
         if call.is_repeat {
             self.repeats.add(call.id, call.first, now);
@@ -173,9 +194,29 @@ impl Calls {
         }
     }
 
-    pub(crate) fn expire(&mut self, now: LogTime) {
+    pub(crate) fn forget_oldest(&mut self, count: u64) {
+        for _ in 0..count.min(self.count()) {
+            let forgotten = if self.repeats.oldest_at() <= self.first_tries.oldest_at() {
+                self.repeats.forget_oldest()
+            } else {
+                self.first_tries.forget_oldest()
+            };
+            self.note_forgotten(forgotten);
+        }
+    }
+
+    /// A leader start has moved the log clock from `before` to `after`. No id ages by that.
+    pub(crate) fn skip(&mut self, before: LogTime, after: LogTime) {
+        let skipped = after.get().saturating_sub(before.get());
+        for (_, at) in self.first_tries.stored_at.iter_mut().chain(&mut self.repeats.stored_at) {
+            *at = LogTime::new(at.get().saturating_add(skipped));
+        }
+    }
+
+    pub(crate) fn expire(&mut self, now: LogTime, keeps_more_repeats: bool) {
+        let repeats = if keeps_more_repeats { REPEATS } else { FEWER_REPEATS };
         let forgotten = self.first_tries.keep_within(FIRST_TRIES, now);
-        let forgotten = forgotten.max(self.repeats.keep_within(REPEATS, now));
+        let forgotten = forgotten.max(self.repeats.keep_within(repeats, now));
         self.note_forgotten(forgotten);
     }
 
@@ -224,36 +265,53 @@ mod tests {
     #[test]
     fn a_repeat_outlasts_a_first_try_and_both_survive_encoding() {
         let mut calls = Calls::default();
-        calls.record(call(1, false), at_ms(5));
-        calls.record(call(u128::MAX - 1, true), at_ms(6));
+        calls.record(call(1, false), at_ms(5), true);
+        calls.record(call(u128::MAX - 1, true), at_ms(6), true);
         let mut bytes = Vec::new();
         calls.encode(&mut bytes);
         assert_eq!(bytes.len() as u64, calls.encoded_bytes());
         assert_eq!(Calls::decode(&mut Reader::new(&bytes)).unwrap(), calls);
 
-        calls.expire(calls.expires_at().unwrap());
+        calls.expire(calls.expires_at().unwrap(), true);
         assert_eq!(
             [1, u128::MAX - 1].map(|id| calls.first_of(id)),
             [None, Some(Seq::new(7))]
         );
         assert_eq!(calls.forgotten_until(), at_ms(5));
-        calls.expire(calls.expires_at().unwrap());
+        calls.expire(calls.expires_at().unwrap(), true);
         assert_eq!((calls.count(), calls.forgotten_until()), (0, at_ms(6)));
+    }
+
+    #[test]
+    fn the_oldest_id_goes_first_and_none_ages_in_an_outage() {
+        let mut calls = Calls::default();
+        calls.record(call(1, true), at_ms(1), true);
+        calls.record(call(2, false), at_ms(2), true);
+        let replacing = StoredCall {
+            replaces_oldest: true,
+            ..call(3, false)
+        };
+        calls.record(replacing, at_ms(3), true);
+        assert_eq!([1, 2].map(|id| calls.first_of(id).is_some()), [false, true]);
+
+        calls.skip(at_ms(3), at_ms(900_000));
+        calls.expire(at_ms(900_000), true);
+        assert_eq!(calls.count(), 2);
     }
 
     #[test]
     fn what_a_bound_forgets_is_noted() {
         let mut calls = Calls::default();
         for id in 0..=FIRST_TRIES.count {
-            calls.record(call(id as u128, false), at_ms(if id == 0 { 1 } else { 2 }));
+            calls.record(call(id as u128, false), at_ms(if id == 0 { 1 } else { 2 }), true);
         }
-        calls.expire(at_ms(2));
+        calls.expire(at_ms(2), true);
         assert_eq!((calls.first_of(0), calls.forgotten_until()), (None, at_ms(1)));
         let replacing = StoredCall {
             replaces_oldest: true,
             ..call(0, false)
         };
-        calls.record(replacing, at_ms(3));
+        calls.record(replacing, at_ms(3), true);
         assert_eq!((calls.first_of(1), calls.forgotten_until()), (None, at_ms(2)));
         assert_eq!(calls.count(), FIRST_TRIES.count as u64 - 1);
     }

@@ -32,7 +32,7 @@ pub(crate) fn check(database: &Database, stored: &StoredGroup, seq_base: Seq, fi
         let mut rows = batch.iter().flat_map(|batch| key_rows(&state, index, batch));
         let is_due = |index: LogIndex| Some(index) <= written;
         let fault = rows.find_map(|(key, row)| match database.key_row(stored.group, &key) {
-            Ok(Some(found)) if found == row || found.seq > row.seq => None,
+            Ok(Some(found)) if found == row || found.seq > row.seq || found.index > row.index => None,
             Ok(Some(found)) if found.seq == row.seq => Some((row.seq, "says something else".to_owned())),
             Ok(_) => is_due(index).then(|| (row.seq, "is missing".to_owned())),
             Err(what) => Some((row.seq, format!("cannot be read: {what}"))),

@@ -1,8 +1,10 @@
 //! What the index of dedup keys says of a batch. The index follows from the log, so each replica makes its own.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use nsquorum_ids::LogIndex;
-use nsquorum_storage::{Entry, KeyRow};
+use nsquorum_storage::{Entry, EntryKind, KeyRow};
 use nsquorum_topic::{BatchView, MessageView, TopicState};
 
 use crate::raft::{Impossible, Machine as _};
@@ -12,9 +14,9 @@ use crate::raft::{Impossible, Machine as _};
 /// # Errors
 /// If no correct leader can have written the entry.
 pub fn apply_for_key_rows(state: &mut TopicState, entry: &Entry) -> Result<Vec<(Bytes, KeyRow)>, Impossible> {
-    let next_seq = state.next_seq();
+    let void_batches = state.void_batches();
     state.apply(entry)?;
-    if state.next_seq() == next_seq {
+    if entry.header().kind != EntryKind::TopicBatch || state.void_batches() != void_batches {
         return Ok(Vec::new());
     }
     let batch = BatchView::parse(entry.payload()).map_err(|error| Impossible(error.to_string()))?;
@@ -30,15 +32,26 @@ pub fn key_rows(state: &TopicState, index: LogIndex, batch: &BatchView) -> Vec<(
         return Vec::new();
     };
     let age = kept.age_at(state.time());
-    let row = |message: MessageView| {
-        let row = KeyRow {
-            index,
-            seq: message.seq.get(),
-            age,
-            length: u32::try_from(message.body.len()).expect("a body is part of an entry, whose length is a u32"),
-            crc32c: message.crc32c,
-        };
-        Some((message.keys.dedup?.detached().bytes().clone(), row))
+    let row = |message: &MessageView, age| KeyRow {
+        index,
+        seq: message.seq.get(),
+        age,
+        length: u32::try_from(message.body.len()).expect("a body is part of an entry, whose length is a u32"),
+        crc32c: message.crc32c,
     };
-    batch.messages().filter_map(row).collect()
+    let mut rows = Vec::new();
+    // A key counts while its message is unfinished, and the first row goes with the first entry.
+    if state.has_unclaimed() && state.retained.last_index() == Some(index) {
+        for message in batch.retained().map(MessageView::from) {
+            if let Some(key) = &message.keys.dedup {
+                rows.push((key.of_rewritten().bytes().clone(), row(&message, Duration::ZERO)));
+            }
+        }
+    }
+    for message in batch.messages() {
+        if let Some(key) = &message.keys.dedup {
+            rows.push((key.detached().bytes().clone(), row(&message, age)));
+        }
+    }
+    rows
 }

@@ -1,6 +1,6 @@
 //! Why a channel is done with messages, where a plain FIN would say the wrong thing.
 
-use crate::levels::{LEVEL_14, LEVEL_15};
+use crate::levels::{LEVEL_14, LEVEL_15, LEVEL_18};
 use nsquorum_ids::FeatureLevel;
 
 /// The cause of an [`Event::Drop`](crate::Event::Drop).
@@ -20,10 +20,12 @@ pub enum DropCause {
     Refused = 6,
     /// They have failed often, and a consumer that cannot have given them up has finished them. They count as consumed.
     Handled = 7,
+    /// A client that gives up sooner than others has finished them. They are listed as given up.
+    GivenUp = 8,
 }
 
 impl DropCause {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Emptied,
         Self::SampledOut,
         Self::Overflow,
@@ -31,12 +33,14 @@ impl DropCause {
         Self::Unreadable,
         Self::Refused,
         Self::Handled,
+        Self::GivenUp,
     ];
 
     /// Below this level the log has a FIN instead.
     pub(crate) const fn feature_level(self) -> FeatureLevel {
         match self {
             Self::Handled => LEVEL_15,
+            Self::GivenUp => LEVEL_18,
             _ => LEVEL_14,
         }
     }

@@ -22,7 +22,7 @@ use super::lease_change::LeaseChange;
 use super::ranges::{RANGE_BYTES, read_range, read_ranges, write_ranges};
 use super::retained_message::RetainedMessage;
 use crate::levels::{
-    LEVEL_1, LEVEL_3, LEVEL_8, LEVEL_9, LEVEL_10, LEVEL_11, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16, LEVEL_17,
+    LEVEL_1, LEVEL_3, LEVEL_8, LEVEL_9, LEVEL_10, LEVEL_11, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16, LEVEL_17, LEVEL_18,
 };
 
 /// A change of the topic's state that is not a message.
@@ -269,6 +269,16 @@ pub enum Event {
     },
     /// A producer's call is stored.
     Call(StoredCall),
+    /// The oldest ids of calls are forgotten, to make room for those of other topics.
+    ForgetCalls {
+        /// How many.
+        count: u64,
+    },
+    /// Messages wait for a lasting channel no longer. Channels that have them keep them.
+    DropUnclaimed {
+        /// The numbers; at least one range. Those that are not [unclaimed](crate::Unclaimed) stay as they are.
+        ranges: Vec<SeqRange>,
+    },
 }
 
 /// Where a channel begins after a seek.
@@ -387,6 +397,8 @@ mod kind {
     pub(super) const FOR_CHANNEL: u8 = 41;
     pub(super) const LEASES: u8 = 42;
     pub(super) const CALL: u8 = 43;
+    pub(super) const FORGET_CALLS: u8 = 44;
+    pub(super) const DROP_UNCLAIMED: u8 = 45;
 }
 
 impl Event {
@@ -399,6 +411,7 @@ impl Event {
                 cause: RequeueCause::Later,
                 ..
             } => LEVEL_17,
+            Self::ForgetCalls { .. } | Self::DropUnclaimed { .. } => LEVEL_18,
             Self::ReleaseKey { force: true, .. } => LEVEL_13,
             Self::ReleaseKey { .. } => LEVEL_11,
             Self::SetUp(set_up) => {
@@ -499,6 +512,8 @@ impl Event {
             Self::ForChannel { .. } => kind::FOR_CHANNEL,
             Self::Leases { .. } => kind::LEASES,
             Self::Call(_) => kind::CALL,
+            Self::ForgetCalls { .. } => kind::FORGET_CALLS,
+            Self::DropUnclaimed { .. } => kind::DROP_UNCLAIMED,
         }
     }
 
@@ -514,7 +529,9 @@ impl Event {
             | Self::BeginRun { .. }
             | Self::ForgetGivenUp { .. }
             | Self::Sweep { .. }
+            | Self::ForgetCalls { .. }
             | Self::Release { .. } => 8,
+            Self::DropUnclaimed { ranges } => ranges.len() * RANGE_BYTES,
             Self::Drop { ranges, .. } => 9 + ranges.len() * RANGE_BYTES,
             Self::KeyFault { .. } => 9,
             Self::Call(_) => StoredCall::ENCODED_BYTES,
@@ -595,8 +612,7 @@ impl Event {
                 out.put_u64_le(channel.get());
                 out.put_u64_le(seq.get());
                 out.put_u16_le(attempts.get());
-                out.put_u8(cause.number());
-                out.put_u8(u8::from(not_before.is_some()));
+                out.put_slice(&[cause.number(), u8::from(not_before.is_some())]);
                 out.put_u64_le(not_before.map_or(0, LogTime::get));
             }
             Self::EndSession { last } => {
@@ -632,8 +648,10 @@ impl Event {
                 out.put_u8(cause.number());
                 write_ranges(ranges, out);
             }
-            Self::Sweep { ended } => out.put_u64_le(*ended),
-            Self::ForgetGivenUp { below } => out.put_u64_le(*below),
+            Self::Sweep { ended: number }
+            | Self::ForgetGivenUp { below: number }
+            | Self::ForgetCalls { count: number } => out.put_u64_le(*number),
+            Self::DropUnclaimed { ranges } => write_ranges(ranges, out),
             Self::Resent { range } => write_ranges(&[*range], out),
             Self::ForChannel { range, name } => {
                 write_ranges(&[*range], out);
@@ -792,7 +810,7 @@ fn write_retained(range: SeqRange, messages: &[RetainedMessage], out: &mut Vec<u
     }
 }
 
-/// The events about dropped and given-up messages.
+/// The events about what is dropped, given up or forgotten.
 fn read_ending(kind: u8, content: &mut Reader<'_>) -> Result<Event, FormatError> {
     let what = "cause of a drop";
     Ok(match kind {
@@ -821,6 +839,12 @@ fn read_ending(kind: u8, content: &mut Reader<'_>) -> Result<Event, FormatError>
         kind::FOR_CHANNEL => Event::ForChannel {
             range: read_range(content)?,
             name: read_name(content, content.remaining())?,
+        },
+        kind::DROP_UNCLAIMED => Event::DropUnclaimed {
+            ranges: read_ranges(content)?,
+        },
+        kind::FORGET_CALLS => Event::ForgetCalls {
+            count: content.u64("calls")?,
         },
         unknown => return Err(FormatError::EventKind(unknown)),
     })

@@ -3,12 +3,12 @@
 use nsquorum_ids::FeatureLevel;
 
 use crate::DropCause;
-use crate::levels::LEVEL_14;
+use crate::levels::{LEVEL_14, LEVEL_18};
 
 /// Why a channel is done with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ending {
-    /// A consumer of the channel, or of its dead letters, has finished it.
+    /// A consumer of the channel has finished it. Below feature level 18, also one of its dead letters.
     Consumed,
     /// A consumer has finished it at its sixth delivery or later, and the channel had no dead letters.
     GivenUp,
@@ -24,6 +24,8 @@ pub enum Ending {
     Dropped(DropCause),
     /// The log does not prove why.
     Unknown,
+    /// It was a dead letter, and a consumer of the dead letters has finished it.
+    ConsumedAsDead,
 }
 
 impl Ending {
@@ -39,12 +41,21 @@ impl Ending {
         }
     }
 
-    /// Of messages that were dropped for this cause.
-    pub(crate) fn of_drop(cause: DropCause) -> Self {
-        if cause == DropCause::Handled {
-            Self::Consumed
+    /// What this ending becomes if the event names the view of the dead letters, in a batch of this level.
+    pub(crate) fn through_view(self, level: FeatureLevel) -> Self {
+        if self == Self::Consumed && level >= LEVEL_18 {
+            Self::ConsumedAsDead
         } else {
-            Self::Dropped(cause)
+            self
+        }
+    }
+
+    /// Of messages that were dropped for this cause.
+    pub(crate) const fn of_drop(cause: DropCause) -> Self {
+        match cause {
+            DropCause::Handled => Self::Consumed,
+            DropCause::GivenUp => Self::GivenUp,
+            _ => Self::Dropped(cause),
         }
     }
 
@@ -58,6 +69,7 @@ impl Ending {
             Self::SkippedBySeek => 4,
             Self::BeforeChannel => 5,
             Self::Unknown => 6,
+            Self::ConsumedAsDead => 7,
             Self::Dropped(cause) => Self::DROPPED + cause.number(),
         }
     }
@@ -74,6 +86,7 @@ impl Ending {
             Self::SkippedBySeek,
             Self::BeforeChannel,
             Self::Unknown,
+            Self::ConsumedAsDead,
         ];
         plain.into_iter().find(|ending| ending.number() == number)
     }

@@ -107,6 +107,11 @@ struct Counters {
 
 impl Channel {
     pub(crate) fn new(name: ChannelName, incarnation: ChannelIncarnation, begin: Seq) -> Self {
+        let rules = if name.is_ephemeral() {
+            ChannelRules::default()
+        } else {
+            ChannelSettings::default().over(ChannelSettings::default())
+        };
         Self {
             name,
             incarnation,
@@ -119,7 +124,7 @@ impl Channel {
             counters: Counters::default(),
             suspect_finishes: SuspectFinishes::default(),
             settings: ChannelSettings::default(),
-            rules: ChannelRules::default(),
+            rules,
             view: None,
             dead: None,
             withdrawn: SeqSet::default(),
@@ -134,6 +139,7 @@ impl Channel {
     pub(crate) fn new_view(name: ChannelName, incarnation: ChannelIncarnation, source: ChannelIncarnation) -> Self {
         Self {
             dead: Some(Box::new(DeadLetters::new(source))),
+            rules: ChannelRules::default(),
             ..Self::new(name, incarnation, BEHIND_ALL)
         }
     }
@@ -468,11 +474,15 @@ impl Channel {
         std::mem::replace(&mut self.is_paused, is_paused) != is_paused
     }
 
+    /// The messages of a range that came back, with their deliveries so far.
+    pub(crate) fn failed(&self, range: SeqRange) -> impl Iterator<Item = (Seq, Attempts)> + '_ {
+        let came_back = self.exceptions.range(range.first()..=range.last());
+        came_back.map(|(seq, exception)| (*seq, exception.attempts))
+    }
+
     /// The messages of a range that clients give up at their next delivery, with their deliveries so far.
     pub(crate) fn often_failed(&self, range: SeqRange) -> impl Iterator<Item = (Seq, Attempts)> + '_ {
-        let came_back = self.exceptions.range(range.first()..=range.last());
-        came_back
-            .map(|(seq, exception)| (*seq, exception.attempts))
+        self.failed(range)
             .filter(|(_, attempts)| *attempts >= CLIENTS_ATTEMPTS_MAX)
     }
 
@@ -531,6 +541,12 @@ impl Channel {
         self.finished.remove_all(numbers);
         self.withdrawn.remove_all(numbers);
         self.endings.reopen(numbers);
+    }
+
+    /// Gives a new channel messages from before its beginning.
+    pub(crate) fn inherit(&mut self, numbers: &SeqSet) {
+        self.reopen(numbers);
+        self.passed_by = self.passed_by.wrapping_sub(numbers.len());
     }
 
     /// Makes given-up messages retries whose attempts count from 0.
@@ -625,9 +641,11 @@ impl Channel {
         if reader.flag("view")? {
             self.dead = Some(Box::new(DeadLetters::decode(reader)?));
         }
-        if self.takes_settings() {
-            self.rules = self.settings.over(defaults);
-        }
+        self.rules = if self.takes_settings() {
+            self.settings.over(defaults)
+        } else {
+            ChannelRules::default()
+        };
         Ok(())
     }
 

@@ -196,6 +196,13 @@ impl ChannelTrace {
         let Some(milestone) = self.passed else { return };
         let is_own = |channel: &ChannelIncarnation| *channel == milestone.channel;
         let is_view = |channel: &ChannelIncarnation| Some(*channel) == milestone.view;
+        let through = |channel: &ChannelIncarnation, ending: Ending| {
+            if is_view(channel) {
+                ending.through_view(header.feature_level)
+            } else {
+                ending
+            }
+        };
         // A leader names a single message only in the phase that the event is for.
         let may_be = |wanted: Phase| phase == wanted || self.progress.has_gap;
         match event {
@@ -217,7 +224,7 @@ impl ChannelTrace {
                 if is_view(channel) {
                     self.progress.phase = Phase::Dead;
                 }
-                self.end(self.ending_of_finish(&milestone, header), time)
+                self.end(through(channel, self.ending_of_finish(&milestone, header)), time)
             }
             Event::Copies(CopyEvent::Keep { channel, .. })
             | Event::Leases {
@@ -225,7 +232,7 @@ impl ChannelTrace {
                 change: LeaseChange::LateFinish(_),
             } if is_own(channel) => self.end(Ending::Consumed, time),
             Event::Drop { channel, cause, .. } if is_own(channel) || is_view(channel) && phase == Phase::Dead => {
-                self.end(Ending::of_drop(*cause), time)
+                self.end(through(channel, Ending::of_drop(*cause)), time)
             }
             Event::ForChannel { name, .. } if *name != self.name => {
                 self.end(Ending::Dropped(DropCause::OtherChannel), time)

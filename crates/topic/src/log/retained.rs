@@ -39,8 +39,9 @@ pub struct Retained {
     parts: BTreeMap<Seq, Place>,
     /// One past the last part; 0 if there is none.
     end: Seq,
-    /// The first entry that has some of them, and the bytes of all. These follow from the parts.
+    /// The first and the last entry that have some of them, and the bytes of all. These follow from the parts.
     first_index: Option<LogIndex>,
+    last_index: Option<LogIndex>,
     bytes: u64,
 }
 
@@ -62,6 +63,11 @@ impl Retained {
     /// The first entry that is still needed for them.
     pub(crate) const fn first_index(&self) -> Option<LogIndex> {
         self.first_index
+    }
+
+    /// The last entry that has some of them. `None` if no needed message was written again.
+    pub const fn last_index(&self) -> Option<LogIndex> {
+        self.last_index
     }
 
     /// The bytes that they take, at most.
@@ -124,6 +130,7 @@ impl Retained {
 
     fn add_up(&mut self) {
         self.first_index = self.parts.values().map(|place| place.index).min();
+        self.last_index = self.parts.values().map(|place| place.index).max();
         let bytes = self.parts.values().map(|place| place.bytes);
         self.bytes = bytes.fold(0, u64::saturating_add);
     }

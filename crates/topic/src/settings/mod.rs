@@ -277,7 +277,7 @@ impl ChannelSettings {
                 .shares_last_attempt
                 .or(defaults.shares_last_attempt)
                 .unwrap_or(false),
-            http_receive: self.http_receive.or(defaults.http_receive).unwrap_or(false),
+            http_receive: self.http_receive.or(defaults.http_receive).unwrap_or(true),
             is_fair: self.fair.or(defaults.fair).unwrap_or(false),
             drops_given_up: self.drops_given_up.or(defaults.drops_given_up).unwrap_or(false),
         }
@@ -377,6 +377,19 @@ impl Settings {
         ]
     }
 
+    /// The settings as the state stores them. `http_receive` is as it was given, since earlier versions store `on`.
+    pub(crate) fn stored(&self) -> [Setting; 19] {
+        self.all().map(|setting| match setting {
+            Setting::HttpReceive(_) => Setting::HttpReceive(self.of_channels.http_receive),
+            other => other,
+        })
+    }
+
+    /// Below version 13, a state does not store a topic's `http_receive=off`.
+    pub(crate) fn forget_http_receive_off(&mut self) {
+        self.of_channels.http_receive.take_if(|is_on| !*is_on);
+    }
+
     /// Whether a leader compresses its entries. `None`: unless it encrypts them, since compressed lengths tell of the
     /// content.
     pub fn compresses(&self) -> Option<bool> {
@@ -433,12 +446,13 @@ impl Settings {
         self.keep.max(self.dedup_key.as_ref().map(|_| self.dedup_window()))
     }
 
-    /// `off` as a default is no default: one value has one encoding.
+    /// `off` as a default is no default: one value has one encoding. Only `http_receive` stays as it is given.
     pub(crate) fn normalized(mut self) -> Self {
         let (given, defaults) = (std::mem::take(&mut self.of_channels), ChannelRules::default().shown());
         for setting in given.all().iter().filter(|setting| !defaults.contains(setting)) {
             self.of_channels.set(setting);
         }
+        self.of_channels.http_receive = given.http_receive;
         self
     }
 }

@@ -88,7 +88,7 @@ pub(super) const DEDUP_WINDOW: SettingSpec = SettingSpec {
     example: "7d",
     values: "a duration",
     default: "`168h`",
-    meaning: "How long a dedup key is remembered",
+    meaning: "How long a dedup key is remembered, and at least until its message is finished",
     guide: None,
     level: LEVEL_8,
     read: |value| read_span(value).map(Setting::DedupWindow),
@@ -282,9 +282,9 @@ pub(super) const MAX_IN_FLIGHT: SettingSpec = SettingSpec {
 
 pub(super) const HTTP_RECEIVE: SettingSpec = SettingSpec {
     name: "http_receive",
-    example: "on",
+    example: "off",
     values: "`on` or `off`",
-    default: "`off`",
+    default: "`on`",
     meaning: "Let workers use /receive and /settle",
     guide: Some("reference/http.md#receiving"),
     level: LEVEL_10,

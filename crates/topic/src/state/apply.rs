@@ -5,16 +5,16 @@ use nsquorum_ids::FeatureLevel;
 use super::step::Step;
 use super::versions::{
     VERSION_ALL_GIVEN_UP, VERSION_FAILURES, VERSION_LEASES, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS,
-    VERSION_STORED_ORDER_KEYS, VERSION_TERM_STARTS, VERSION_WITNESSES,
+    VERSION_STORED_ORDER_KEYS, VERSION_TERM_STARTS, VERSION_UNCLAIMED, VERSION_WITNESSES,
 };
 use crate::batch::MESSAGE_ROW_BYTES;
 use crate::channel::milestones::{EventPosition, Happening};
-use crate::levels::{LEVEL_3, LEVEL_8, LEVEL_10, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16, LEVEL_17};
+use crate::levels::{LEVEL_3, LEVEL_8, LEVEL_10, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16, LEVEL_17, LEVEL_18};
 use crate::log::index_points::UNKNOWN_TIME;
 use crate::session::Sessions;
 use crate::{
-    Acceptance, Accepted, Applied, BatchHeader, BatchView, Channel, Copies, Effect, Ending, EntryPosition, Event,
-    Impossible, LeaderStart, LeaseChange, RefusedPart, Seq, SessionVerdict, SetUp, TopicState,
+    Acceptance, Accepted, Applied, BatchHeader, BatchView, CLIENTS_ATTEMPTS_MAX, Channel, Copies, Effect, Ending,
+    EntryPosition, Event, Impossible, LeaderStart, LeaseChange, RefusedPart, Seq, SessionVerdict, SetUp, TopicState,
 };
 
 impl TopicState {
@@ -64,6 +64,9 @@ impl TopicState {
         }
         self.queue.skip_time(before, self.clock.time);
         self.copies.skip(before, self.clock.time);
+        if self.has_unclaimed() {
+            self.calls.skip(before, self.clock.time);
+        }
         self.runs.end(self.next_seq());
         // The margin is not encoded. Without it, a decoded state equals this one.
         self.leader = Some(LeaderStart { margin_ms: 0, ..*start });
@@ -88,7 +91,8 @@ impl TopicState {
     pub fn rehearse(&mut self, set_up: &SetUp) -> Result<(), Vec<RefusedPart>> {
         let outcome = self.config.outcome_of(&self.queue, set_up)?;
         let mut effects = Vec::new();
-        let mut step = self.step(0, &mut effects);
+        self.version = self.version.max(VERSION_UNCLAIMED);
+        let mut step = self.step(0, FeatureLevel::CURRENT, &mut effects);
         self.config.adopt(&mut self.queue, outcome, &mut step);
         self.version = step.version;
         Ok(())
@@ -138,6 +142,7 @@ impl TopicState {
             _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= LEVEL_14 => false,
             _ if !self.has_witnesses() && event.feature_level() >= LEVEL_15 => false,
             _ if self.version < VERSION_ALL_GIVEN_UP && event.feature_level() >= LEVEL_17 => false,
+            _ if !self.has_unclaimed() && event.feature_level() >= LEVEL_18 => false,
             _ if self.version < VERSION_LEASES && event.feature_level() >= LEVEL_16 => false,
             Event::Finish { ranges, .. }
             | Event::Drop { ranges, .. }
@@ -160,7 +165,7 @@ impl TopicState {
         self.move_to_level(header.feature_level, &mut effects);
         self.note_applied(at);
         if self.has_histories() && !had_histories {
-            let step = self.step(0, &mut effects);
+            let step = self.step(0, header.feature_level, &mut effects);
             let upgraded = |channel: &Channel| Happening::Upgraded { floor: channel.floor() };
             self.queue.channels.note_milestones(upgraded, &step);
         }
@@ -174,6 +179,7 @@ impl TopicState {
             }
             if self.is_possible(&event, header) {
                 if let Some(mark) = mark
+                    && (self.has_unclaimed() || self.config.check_window_of(&event).is_ok())
                     && let Ok(impact) = self.impact_of(&event, self.clock.time)
                 {
                     self.requests.record(mark, self.clock.time, impact);
@@ -182,7 +188,7 @@ impl TopicState {
                     after_messages.push(event);
                     continue;
                 }
-                let mut step = self.step(number, &mut effects);
+                let mut step = self.step(number, header.feature_level, &mut effects);
                 self.apply_event(event, header, &mut step);
                 self.version = step.version;
             } else {
@@ -214,7 +220,7 @@ impl TopicState {
         let counters = &mut self.counters;
         counters.messages = counters.messages.saturating_add(u64::from(header.count));
         counters.message_bytes = counters.message_bytes.saturating_add(u64::from(batch.body_bytes()));
-        let mut step = self.step(0, &mut effects);
+        let mut step = self.step(0, header.feature_level, &mut effects);
         self.queue
             .take_messages(batch, self.config.settings().span(), &mut step);
         for event in after_messages {
@@ -263,6 +269,9 @@ impl TopicState {
             self.version = VERSION_ALL_GIVEN_UP;
             self.calls.note_forgotten(self.last_batch_before_calls());
         }
+        if level >= LEVEL_18 {
+            self.version = self.version.max(VERSION_UNCLAIMED);
+        }
     }
 
     /// Earlier messages were stored without the ids of their calls.
@@ -271,10 +280,11 @@ impl TopicState {
     }
 
     /// The events of a batch count from 1. What belongs to none of them has number 0.
-    fn step<'a>(&self, event: u32, effects: &'a mut Vec<Effect>) -> Step<'a> {
+    fn step<'a>(&self, event: u32, level: FeatureLevel, effects: &'a mut Vec<Effect>) -> Step<'a> {
         let index = self.applied.map(|(index, _)| index).unwrap_or_default();
         Step {
             version: self.version,
+            level,
             position: EventPosition { index, event },
             next_seq: self.next_seq(),
             time: self.time(),
@@ -287,7 +297,7 @@ impl TopicState {
     /// Drops what time and floors have passed.
     fn settle(&mut self) {
         self.requests.expire(self.clock.time);
-        self.calls.expire(self.clock.time);
+        self.calls.expire(self.clock.time, self.has_unclaimed());
         let floor = self.log_floor();
         let next_seq = self.next_seq();
         self.queue.channels.trim_endings(floor, next_seq);
@@ -327,7 +337,7 @@ impl TopicState {
             }
             Event::Retain { range, messages } => self.retain(range, &messages, step),
             Event::Finish { channel, ranges } => {
-                self.queue.note_given_up(channel, &ranges, step);
+                self.queue.note_given_up(channel, &ranges, CLIENTS_ATTEMPTS_MAX, step);
                 let ending = Ending::of_fin(header.feature_level);
                 self.queue.finish(channel, ranges, ending, step);
             }
@@ -347,7 +357,9 @@ impl TopicState {
             } => self
                 .queue
                 .requeue((channel, seq), attempts, not_before, (cause, consumer), step),
-            Event::Call(call) => self.calls.record(call, step.time),
+            Event::Call(call) => self.calls.record(call, step.time, step.has_unclaimed()),
+            Event::ForgetCalls { count } => self.calls.forget_oldest(count),
+            Event::DropUnclaimed { ranges } => self.queue.unclaimed.remove(&ranges),
             Event::Request(_) => step.version = step.version.max(VERSION_REQUESTS),
             Event::Withdraw { channel, ranges } => self.queue.withdraw(channel, &ranges, step),
             Event::NoteFailure { channel, seq, reason } => self.queue.note_failure(channel, seq, reason, step),

@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! u32  magic "NSQt"
-//! u16  version = 11 from the first batch of feature level 16 on; else 10 from the first batch of feature level 15 on;
+//! u16  version = 13 from the first batch of feature level 18 on; else 12 from the first batch of feature level 17 on;
+//!      else 11 from the first batch of feature level 16 on; else 10 from the first batch of feature level 15 on;
 //!      else 9 from the first batch of feature level 14 on; else 8 from the first batch of feature level 13 on;
 //!      else 7 from the first released key on; else 6 from the first batch of feature level 10 on;
 //!      else 5 from the first request on; else 4 from the first settings on;
@@ -41,6 +42,7 @@
 //!      version 12: all of version 11, and behind the given-up messages the numbers of all of them; behind each
 //!      channel a u16 for each exception, how often it was put back, and the kinds of its failures
 //!      (`failure_kinds`); and at the end the ids of calls (`calls`)
+//!      version 13: all of version 12, and the unclaimed messages (`unclaimed`)
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -63,6 +65,9 @@
 //! - From version 11 on, no lease is granted on a message that a later delivery holds, or that a late finish has
 //!   marked. What is finished when a topic moves to that version has an unknown ending.
 //! - From version 12 on, the bound of the given-up messages forgets how they were given up, and not the messages.
+//! - From version 13 on, a new lasting channel gets the unclaimed messages, or those of channels that have finished
+//!   none. A topic keeps `http_receive=off`, and `max_defer` may exceed the dedup window. The key of an unfinished
+//!   message can be released after its window. The oldest ids of calls go first, and none ages between leaders.
 
 use bytes::BufMut;
 use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};
@@ -71,7 +76,7 @@ use super::Counters;
 use super::versions::{
     VERSION_ALL_GIVEN_UP, VERSION_EMPTY, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES,
     VERSION_RELEASED, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS, VERSION_SETTINGS, VERSION_TERM_STARTS,
-    VERSION_WITNESSES,
+    VERSION_UNCLAIMED, VERSION_WITNESSES,
 };
 use crate::format::{Reader, put_option, read_option};
 use crate::forwarding::forwarded::Forwarded;
@@ -83,7 +88,7 @@ use crate::time::deferral::Deferrals;
 use crate::time::past_clocks::PastClocks;
 use crate::{
     Calls, Copies, FormatError, GivenUp, LeaderStart, LogClock, LogTime, MedianTime, Requests, Seq, Setting, Settings,
-    Sweep, TermStarts, TopicState,
+    Sweep, TermStarts, TopicState, Unclaimed,
 };
 
 const MAGIC: u32 = u32::from_le_bytes(*b"NSQt");
@@ -145,8 +150,8 @@ impl TopicState {
         let has_settings = version >= VERSION_SETTINGS;
         let has_failures = version >= VERSION_FAILURES;
         if has_settings {
-            let defaults = Settings::default().all();
-            Setting::encode_in_state(&self.settings().all(), has_failures.then_some(&defaults), &mut out);
+            let defaults = Settings::default().stored();
+            Setting::encode_in_state(&self.settings().stored(), has_failures.then_some(&defaults), &mut out);
             self.queue.kept().iter().for_each(|kept| kept.encode(&mut out));
         }
         self.queue.channels.encode(version, self.readable_end(), &mut out);
@@ -187,6 +192,9 @@ impl TopicState {
         if version >= VERSION_ALL_GIVEN_UP {
             self.calls.encode(&mut out);
         }
+        if version >= VERSION_UNCLAIMED {
+            self.queue.unclaimed.encode(&mut out);
+        }
         out
     }
 
@@ -215,7 +223,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_ALL_GIVEN_UP).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_UNCLAIMED).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
@@ -302,6 +310,9 @@ impl TopicState {
         }
         if version >= VERSION_ALL_GIVEN_UP {
             state.calls = Calls::decode(reader)?;
+        }
+        if version >= VERSION_UNCLAIMED {
+            state.queue.unclaimed = Unclaimed::decode(reader)?;
         }
         Ok((Layout { version, last_term }, state))
     }

@@ -21,10 +21,12 @@ impl TopicState {
         Ok(match event {
             Event::CreateChannel { name } => match self.channel_by_name(name) {
                 Some(channel) => backlog_of(queue, channel),
-                None if queue.channels.is_empty() && queue.paused_at().is_none() => {
-                    queue.channels.channel_to_create(name).map(|_| queue.held())?
+                None => {
+                    let source = queue.channels.channel_to_create(name)?;
+                    let gets_held = queue.channels.is_empty() && queue.paused_at().is_none();
+                    let held = if gets_held { queue.held() } else { Impact::default() };
+                    with_earlier(held, &queue.inherited_by(&source, queue.readable_end()))
                 }
-                None => queue.channels.channel_to_create(name).map(|_| Impact::default())?,
             },
             Event::DeleteChannel { channel } | Event::PauseChannel { channel } | Event::UnpauseChannel { channel } => {
                 backlog_of(queue, found(*channel)?)
@@ -34,8 +36,8 @@ impl TopicState {
                 impact.messages -= queue.channels.dead_numbers(*channel).map_or(0, SeqSet::len);
                 impact
             }
-            Event::ReleaseKey { seq, force } => queue.impact_of_release(*seq, *force, self.settings())?,
-            Event::EmptyTopic => queue.held(),
+            Event::ReleaseKey { seq, force } => queue.impact_of_release(*seq, *force, self.settings(), self.version)?,
+            Event::EmptyTopic => with_earlier(queue.held(), &queue.unclaimed.numbers()),
             Event::PauseTopic | Event::UnpauseTopic => backlog(queue),
             Event::DeleteTopic => {
                 let mut impact = self.with_loss(backlog(queue), &Settings::default(), now);
@@ -97,6 +99,8 @@ impl TopicState {
             | Event::OpenChannel { .. }
             | Event::KeyFault { .. }
             | Event::Call(_)
+            | Event::ForgetCalls { .. }
+            | Event::DropUnclaimed { .. }
             | Event::BeginRun { .. }
             | Event::Copies(_)
             | Event::Resent { .. }
@@ -135,7 +139,10 @@ fn backlog(queue: &Queue) -> Impact {
     let channels = queue.channels.iter().filter(|channel| channel.as_view().is_none());
     let unfinished = channels.map(|channel| backlog_of(queue, channel).messages);
     Impact {
-        messages: unfinished.fold(queue.held_count(), u64::saturating_add),
+        messages: unfinished.fold(
+            queue.held_count() + queue.unclaimed.numbers().len(),
+            u64::saturating_add,
+        ),
         first: queue.purge_floor(),
         ..queue.held()
     }
@@ -154,10 +161,22 @@ fn backlog_of(queue: &Queue, channel: &Channel) -> Impact {
 /// If a set-up creates channels: the messages that these get, and where they begin.
 fn impact_on_new_channels(queue: &Queue, set_up: &SetUp) -> Impact {
     let mut names = set_up.channels.iter().map(|channel| &channel.name);
-    if names.any(|name| queue.channels.named(name).is_none()) {
-        queue.held()
-    } else {
-        Impact::default()
+    match names.find(|name| queue.channels.named(name).is_none()) {
+        Some(name) => with_earlier(queue.held(), &queue.inherited_by(name, queue.readable_end())),
+        None => Impact::default(),
+    }
+}
+
+/// Adds messages that lie before those of an impact.
+fn with_earlier(impact: Impact, earlier: &SeqSet) -> Impact {
+    let Some((first, last)) = earlier.first().zip(earlier.last()) else {
+        return impact;
+    };
+    Impact {
+        messages: impact.messages + earlier.len(),
+        first,
+        end: impact.end.max(last.next()),
+        ..impact
     }
 }
 

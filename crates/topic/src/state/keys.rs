@@ -9,7 +9,7 @@ impl TopicState {
     /// Whether a message may be known by its [second key](Key::second). Second keys outlast `dedup_conflict=store`.
     pub fn may_have_second_keys(&self) -> bool {
         self.settings().dedup_conflict() == DedupConflict::Store
-            || self.config.key_faults.last_reused() >= self.kept_from()
+            || self.config.key_faults.last_reused() >= self.log_floor()
     }
 
     /// The key by which channels order a message now. A message from before the present rule keeps its stored key if

@@ -35,12 +35,12 @@ use crate::{
     Calls, Channel, ChannelIncarnation, Copies, DeadLetters, Digest, GivenUp, LeaderStart, LogClock, LogTime, Requests,
     Seq, Settings, Sweep, TermStarts,
 };
-use versions::{VERSION_EMPTY, VERSION_HISTORIES, VERSION_SETTINGS, VERSION_WITNESSES};
+use versions::{VERSION_EMPTY, VERSION_HISTORIES, VERSION_SETTINGS, VERSION_UNCLAIMED, VERSION_WITNESSES};
 
 pub use channels::Channels;
 pub use config::{Config, RefusedPart};
 pub use outcome::{Accepted, Applied, Decision, Effect, Impossible, Refusal, Usage};
-pub use queue::Queue;
+pub use queue::{Queue, Unclaimed};
 
 /// The state of one topic.
 ///
@@ -234,6 +234,11 @@ impl TopicState {
 
     const fn has_witnesses(&self) -> bool {
         self.version >= VERSION_WITNESSES
+    }
+
+    /// Whether it has had a batch of feature level 18.
+    pub const fn has_unclaimed(&self) -> bool {
+        self.version >= VERSION_UNCLAIMED
     }
 
     /// Whether some message has a lease in the log.

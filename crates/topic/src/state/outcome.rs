@@ -39,7 +39,14 @@ pub struct Accepted {
 /// A change made by an accepted batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Finished messages are unfinished again.
+    /// Given-up messages are to be delivered again, as if for the first time.
+    Revived {
+        /// Their channel.
+        channel: ChannelIncarnation,
+        /// The messages.
+        numbers: SeqSet,
+    },
+    /// A forwarding node's copies are unfinished again.
     Reopened {
         /// The channel.
         channel: ChannelIncarnation,
@@ -197,8 +204,8 @@ pub enum Refusal {
     /// A schedule without a limit, on a channel or as the topic's default.
     #[error("retry needs max_attempts {0}: without it no attempt is the last")]
     RetryWithoutLimit(String),
-    /// A dedup key would expire before its message is due.
-    #[error("dedup_window must be longer than max_defer, or a waiting message could be stored again")]
+    /// Below feature level 18, a dedup key would expire before its message is due.
+    #[error("below feature level 18, dedup_window must be longer than max_defer")]
     WindowWithinDeferral,
     /// The marks of withdrawn messages are at their bound.
     #[error("the topic keeps too many withdrawn messages")]

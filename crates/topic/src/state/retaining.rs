@@ -117,7 +117,7 @@ impl TopicState {
             numbers.add(message.seq);
         }
         let lacks_some = |revivable: &SeqSet| revivable.count_common(&numbers) != revivable.count_in(range);
-        if self.revivable().into_iter().any(lacks_some) {
+        if self.revivable().into_iter().any(lacks_some) || lacks_some(self.queue.unclaimed.backlog()) {
             return false;
         }
         let end = range.last().next();

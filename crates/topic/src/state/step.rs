@@ -1,12 +1,16 @@
 //! What the state lends to its parts while one event is applied.
 
-use super::versions::{VERSION_ALL_GIVEN_UP, VERSION_HISTORIES, VERSION_LEASES, VERSION_WITNESSES};
+use nsquorum_ids::FeatureLevel;
+
+use super::versions::{VERSION_ALL_GIVEN_UP, VERSION_HISTORIES, VERSION_LEASES, VERSION_UNCLAIMED, VERSION_WITNESSES};
 use crate::channel::milestones::EventPosition;
 use crate::{Effect, LogTime, Seq};
 
 pub(crate) struct Step<'a> {
     /// The state's version. An event may raise it.
     pub(super) version: u16,
+    /// Of the event's batch.
+    pub(super) level: FeatureLevel,
     pub(super) position: EventPosition,
     pub(super) next_seq: Seq,
     pub(super) time: LogTime,
@@ -36,5 +40,9 @@ impl Step<'_> {
 
     pub(super) const fn has_endings(&self) -> bool {
         self.version >= VERSION_LEASES
+    }
+
+    pub(super) const fn has_unclaimed(&self) -> bool {
+        self.version >= VERSION_UNCLAIMED
     }
 }

@@ -39,6 +39,7 @@ impl TopicState {
                 + self.term_starts.encoded_bytes()
                 + self.copies.encoded_bytes_max()
                 + self.calls.encoded_bytes()
+                + self.queue.unclaimed.encoded_bytes_max()
                 + self.history_bytes(),
         }
     }

@@ -51,6 +51,7 @@ pub struct Channels {
     totals: Totals,
     /// The topic's settings for all channels.
     defaults: ChannelSettings,
+    lasting_count: usize,
     last_incarnation: ChannelIncarnation,
     /// Names of views of dead letters that have ended and name no channel now, oldest first.
     ended_views: VecDeque<ChannelName>,
@@ -89,8 +90,15 @@ impl Channels {
         self.last_incarnation == ChannelIncarnation::default()
     }
 
-    pub(crate) fn has_lasting_channel(&self) -> bool {
-        self.iter().any(|channel| !channel.name().is_ephemeral())
+    /// Whether some channel is not ephemeral.
+    pub const fn has_lasting_channel(&self) -> bool {
+        self.lasting_count > 0
+    }
+
+    /// The lasting channel with the oldest unfinished message.
+    pub(crate) fn slowest_lasting(&self) -> Option<&Channel> {
+        let mut by_floor = self.floors.iter().filter_map(|(_, id)| self.get(*id));
+        by_floor.find(|channel| channel.takes_settings())
     }
 
     /// `None` only after a checkpoint that was made up: no topic has had so many channels.
@@ -156,6 +164,7 @@ impl Channels {
         let id = channel.incarnation();
         self.remove(id);
         self.add_share(id, Share::of(&channel));
+        self.lasting_count += usize::from(!channel.name().is_ephemeral());
         self.by_name.insert(channel.name().clone(), id);
         self.by_incarnation.insert(id, Box::new(channel));
     }
@@ -163,6 +172,7 @@ impl Channels {
     fn remove(&mut self, id: ChannelIncarnation) -> Option<Channel> {
         let removed = self.by_incarnation.remove(&id)?;
         self.remove_share(id, Share::of(&removed));
+        self.lasting_count -= usize::from(!removed.name().is_ephemeral());
         self.by_name.remove(removed.name());
         Some(*removed)
     }

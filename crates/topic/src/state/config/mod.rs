@@ -9,7 +9,7 @@ use super::queue::Queue;
 use super::step::Step;
 use super::versions::{VERSION_REQUESTS, VERSION_SET_UPS, VERSION_SETTINGS};
 use crate::format::Reader;
-use crate::{ChannelSettings, Decision, FormatError, KeyFaults, Refusal, Seq, Setting, Settings};
+use crate::{ChannelSettings, Decision, Event, FormatError, KeyFaults, Refusal, Seq, Setting, Settings};
 
 pub use setting_up::RefusedPart;
 
@@ -60,6 +60,28 @@ impl Config {
         settings.normalized()
     }
 
+    /// Refuses an event that lets a key expire before its message is due, as keys do below feature level 18.
+    ///
+    /// # Errors
+    /// If it makes `max_defer` as long as the dedup window.
+    pub fn check_window_of(&self, event: &Event) -> Result<(), Refusal> {
+        match event {
+            Event::Configure {
+                channel: None, changes, ..
+            } => self.check_window(changes),
+            Event::SetUp(set_up) => self.check_window(&set_up.changes),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_window(&self, changes: &[Setting]) -> Result<(), Refusal> {
+        let settings = self.settings_with(changes);
+        if settings.dedup_key().is_some() && settings.max_defer() >= Some(settings.dedup_window()) {
+            return Err(Refusal::WindowWithinDeferral);
+        }
+        Ok(())
+    }
+
     /// Checks new settings of the topic, without its channels. Messages from `unkeyable_from` on cannot get the keys of
     /// a new order rule.
     fn check_topic_settings(
@@ -69,9 +91,6 @@ impl Config {
         force: bool,
         unkeyable_from: Seq,
     ) -> Result<(), Refusal> {
-        if settings.dedup_key().is_some() && settings.max_defer() >= Some(settings.dedup_window()) {
-            return Err(Refusal::WindowWithinDeferral);
-        }
         let defaults = ChannelSettings::default().over(settings.of_channels);
         if defaults.retry.is_some() && defaults.max_attempts.is_none() {
             return Err(Refusal::RetryWithoutLimit("on the topic".to_owned()));
@@ -96,6 +115,9 @@ impl Config {
         force: bool,
         step: &mut Step<'_>,
     ) -> Result<Decision, Refusal> {
+        if !step.has_unclaimed() {
+            self.check_window(changes)?;
+        }
         // Replicas of earlier releases do not consider that a seek delivers kept messages again.
         let deliverable = if step.version >= VERSION_REQUESTS {
             queue.needed_floor()
@@ -108,7 +130,10 @@ impl Config {
     }
 
     /// Takes settings that are checked, and lets the channels follow them.
-    fn adopt_settings(&mut self, queue: &mut Queue, settings: Settings, step: &mut Step<'_>) {
+    fn adopt_settings(&mut self, queue: &mut Queue, mut settings: Settings, step: &mut Step<'_>) {
+        if !step.has_unclaimed() {
+            settings.forget_http_receive_off();
+        }
         if step.version >= VERSION_SET_UPS && settings.order_key() != self.settings.order_key() {
             // A new order rule holds for stored messages too. Only given keys cannot be found afterwards.
             let is_given = settings.order_key().is_some_and(|rule| rule.is_given());

@@ -1,5 +1,5 @@
-//! What keeps an ephemeral channel from dropping messages that must stay. A topic's first channel takes all messages
-//! that wait, and an ephemeral one drops them when it ends.
+//! What keeps an ephemeral channel from dropping messages that must stay. Without a lasting channel, a topic
+//! keeps only a [bounded part](crate::Unclaimed) of what ephemeral channels get.
 
 use nsquorum_protocol::ChannelName;
 

@@ -86,6 +86,9 @@ impl Config {
         step: &mut Step<'_>,
     ) -> Result<Decision, Refusal> {
         self.is_set_up = true;
+        if !step.has_unclaimed() {
+            self.check_window(&set_up.changes)?;
+        }
         let outcome = self.check_set_up(queue, set_up)?;
         self.adopt(queue, outcome, step);
         Ok(Decision::Configured)

@@ -7,7 +7,9 @@ use crate::channel::endings::Endings;
 use crate::channel::milestones::Happening;
 use crate::state::step::Step;
 use crate::state::versions::VERSION_SETTINGS;
-use crate::{Channel, ChannelIncarnation, ChannelSettings, Decision, Effect, Ending, Refusal, Seq, Setting};
+use crate::{
+    Channel, ChannelIncarnation, ChannelSettings, Decision, Effect, Ending, Refusal, Seq, SeqRange, SeqSet, Setting,
+};
 
 impl Queue {
     pub(crate) fn create_channel(&mut self, name: ChannelName, step: &mut Step<'_>) {
@@ -33,6 +35,21 @@ impl Queue {
         self.add_channel_at(self.readable_end(), name, settings, step);
     }
 
+    /// The messages below `end` that a new channel of this name gets, although they have left the topic.
+    pub fn inherited_by(&self, name: &ChannelName, end: Seq) -> SeqSet {
+        if name.is_ephemeral() {
+            return SeqSet::default();
+        }
+        if !self.unclaimed.is_shared {
+            return self.unclaimed.numbers();
+        }
+        let earlier = SeqRange::until(self.seq_base(), end);
+        match self.channels.slowest_lasting().zip(earlier) {
+            Some((channel, earlier)) => channel.unfinished_within(earlier),
+            None => SeqSet::default(),
+        }
+    }
+
     pub(crate) fn add_channel_at(
         &mut self,
         begin: Seq,
@@ -44,17 +61,24 @@ impl Queue {
             return;
         };
         let is_first = self.channels.is_empty();
+        let inherited = self.inherited_by(&name, begin);
+        if !name.is_ephemeral() && self.keeps_unclaimed(step) {
+            self.unclaimed.clear();
+            self.unclaimed.is_shared = true;
+        }
         let mut channel = Channel::new(name, id, begin);
         channel.settings = settings;
         if step.has_endings() && channel.takes_settings() {
             channel.endings = Endings::new(begin, Ending::BeforeChannel);
         }
+        channel.inherit(&inherited);
+        let created = Happening::Created { begin: channel.begin() };
         self.channels.insert_channel(channel, step);
-        self.channels.note_milestone(id, Happening::Created { begin }, step);
+        self.channels.note_milestone(id, created, step);
         if is_first {
             self.floor = Seq::default();
             if self.paused_at.is_none() {
-                self.release(step);
+                self.release(begin, step);
             }
         }
         self.channels.follow_settings(id, step);
@@ -88,6 +112,7 @@ impl Queue {
             self.channels.remove_channel(id, step);
         }
         self.given_up.remove_list(channel);
+        self.unclaimed.is_shared &= self.channels.has_lasting_channel();
         if self.channels.is_empty() {
             self.floor = end;
         }

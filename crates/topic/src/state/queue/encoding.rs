@@ -48,5 +48,6 @@ impl Queue {
             && self.deferrals.due().all(|(_, seq)| seq < next_seq)
             && self.deferrals.unreleased().all(|(seq, _)| seq < next_seq && seq >= end)
             && self.has_consistent_given_up()
+            && self.unclaimed.is_consistent(end)
     }
 }

@@ -47,6 +47,10 @@ impl Queue {
         };
         let newly = self.channels.change(channel, finish).unwrap_or(0);
         if newly > 0 {
+            let is_by_administrator = matches!(ending, Ending::Cancelled | Ending::Dropped(DropCause::Emptied));
+            if !is_by_administrator && self.channels.get(channel).is_some_and(Channel::takes_settings) {
+                self.unclaimed.is_shared = false;
+            }
             step.effects.push(Effect::Finished { channel, newly, ranges });
         }
     }
@@ -54,7 +58,7 @@ impl Queue {
     /// Consumers of a view are done. Only what is still dead is finished: a late FIN must not hit a redriven message.
     fn finish_dead(&mut self, source: ChannelIncarnation, ranges: &[SeqRange], ending: Ending, step: &mut Step<'_>) {
         let dead: Vec<SeqRange> = self.channels.take_dead(source, ranges).ranges().collect();
-        self.finish(source, dead, ending, step);
+        self.finish(source, dead, ending.through_view(step.level), step);
     }
 
     pub(crate) fn drop_messages(
@@ -67,6 +71,9 @@ impl Queue {
         if cause == DropCause::Unreadable {
             self.given_up.take(channel, &ranges);
         }
+        if cause == DropCause::GivenUp {
+            self.note_given_up(channel, &ranges, Attempts::default(), step);
+        }
         self.finish_counting(
             channel,
             ranges,
@@ -78,6 +85,8 @@ impl Queue {
 
     /// Drops messages that are for the channel `only` on all others.
     pub(crate) fn drop_on_others(&mut self, range: SeqRange, only: &ChannelName, step: &mut Step<'_>) {
+        // Later channels must not get them either.
+        self.unclaimed.is_shared = false;
         let is_other = |channel: &&Channel| channel.name() != only && channel.as_view().is_none();
         let others: Vec<_> = self
             .channels

@@ -24,15 +24,21 @@ impl Queue {
         logged.is_some_and(|logged| logged.attempts < CLIENTS_ATTEMPTS_MAX)
     }
 
-    /// Lists the messages that a consumer's FIN is about to give up.
-    pub(crate) fn note_given_up(&mut self, id: ChannelIncarnation, ranges: &[SeqRange], step: &Step<'_>) {
+    /// Lists the messages that a consumer's FIN is about to give up: those that have failed `failures_min` times.
+    pub(crate) fn note_given_up(
+        &mut self,
+        id: ChannelIncarnation,
+        ranges: &[SeqRange],
+        failures_min: Attempts,
+        step: &Step<'_>,
+    ) {
         let Some(channel) = self.channels.get(id) else { return };
         if !step.has_histories() || !channel.takes_settings() {
             return;
         }
         let mut numbers = SeqSet::default();
         for range in ranges {
-            for (seq, attempts) in channel.often_failed(*range) {
+            for (seq, attempts) in channel.failed(*range).filter(|(_, attempts)| *attempts >= failures_min) {
                 // With dead letters, clients are shown no sixth attempt.
                 if channel.view().is_some() && !channel.milestones.failed_before_limit.contains(seq) {
                     continue;
@@ -78,7 +84,7 @@ impl Queue {
         let behind = self.next_seq();
         self.channels.change(channel, |found| found.revive(&numbers, behind));
         self.channels.note_intervention(channel, step);
-        step.effects.push(Effect::Reopened { channel });
+        step.effects.push(Effect::Revived { channel, numbers });
     }
 
     /// A seek skips them from now on, as it skips discarded dead letters.

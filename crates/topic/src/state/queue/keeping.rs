@@ -23,18 +23,20 @@ impl Queue {
         self.purge_floor().min(self.kept_from())
     }
 
-    /// Only messages below it may be written again: kept ones stay where they were published.
+    /// Only messages below it may be written again: kept and watched ones stay where they were published.
     pub fn retainable_end(&self) -> Seq {
-        self.readable_end().min(self.kept_from())
+        let end = self.readable_end().min(self.kept_from());
+        self.unclaimed.watched().first().map_or(end, |first| first.min(end))
     }
 
     /// The first message from `from` on that is kept or that some channel needs: those can be read.
     pub fn next_readable(&self, from: Seq) -> Option<Seq> {
         let all_from = self.retainable_end();
         let older = self.channels.with_floor_below(all_from).filter(|_| from < all_from);
-        let next = older.fold(from.max(all_from), |next, channel| {
-            next.min(channel.next_unfinished(from))
-        });
+        let unfinished = older.map(|channel| channel.next_unfinished(from));
+        let next = unfinished
+            .chain(self.unclaimed.next(from))
+            .fold(from.max(all_from), Seq::min);
         (next < self.next_seq()).then_some(next)
     }
 
@@ -82,7 +84,11 @@ impl Queue {
                 channel.unfinished_below(target) - dead.map_or(0, |view| view.unfinished_below(target))
             }
             // Only a first channel gets what was published before it.
-            None => target.get().saturating_sub(self.readable_end().get()),
+            None => {
+                let unclaimed = self.unclaimed.numbers();
+                let passed = SeqRange::until(self.seq_base(), target).map_or(0, |range| unclaimed.count_in(range));
+                passed + target.get().saturating_sub(self.readable_end().get())
+            }
         };
         if dropped > 0 && !may_drop {
             return Err(Refusal::WouldDrop(dropped));
@@ -115,6 +121,8 @@ impl Queue {
         }
         self.begin_anew(&name, target, with_withdrawn, step)
             .ok_or(Refusal::ChannelNotFound)?;
+        // A replay is for this channel alone.
+        self.unclaimed.is_shared = false;
         Ok(Decision::Sought(target))
     }
 

@@ -6,10 +6,12 @@ mod finishing;
 mod giving_up;
 mod keeping;
 mod leasing;
+mod unclaimed;
 mod withdrawing;
 
 use std::time::Duration;
 
+pub use self::unclaimed::Unclaimed;
 use super::channels::Channels;
 use super::step::Step;
 use crate::channel::milestones::Happening;
@@ -40,6 +42,8 @@ pub struct Queue {
     pub deferrals: Deferrals,
     /// The finished messages that clients have probably given up.
     pub given_up: GivenUp,
+    /// The messages that have left the topic, and still wait for a lasting channel.
+    pub unclaimed: Unclaimed,
 }
 
 impl Queue {
@@ -54,6 +58,7 @@ impl Queue {
             channels: Channels::default(),
             deferrals: Deferrals::default(),
             given_up: GivenUp::default(),
+            unclaimed: Unclaimed::default(),
         }
     }
 
@@ -105,7 +110,8 @@ impl Queue {
     pub fn purge_floor(&self) -> Seq {
         // From the readable end on everything is needed: by channels later, or by one that is yet to be created.
         let end = self.readable_end();
-        self.channels.lowest_floor().map_or(end, |floor| floor.min(end))
+        let floors = self.channels.lowest_floor().into_iter().chain(self.unclaimed.first());
+        floors.fold(end, Seq::min)
     }
 
     /// The number of the message with this id, if this topic has ever had it.
@@ -114,9 +120,10 @@ impl Queue {
             .filter(|seq| self.seq_base() < *seq && *seq < self.next_seq())
     }
 
-    /// The messages of a range that some channel has not finished, or that the topic holds back.
+    /// The messages of a range that some channel has not finished, or that wait for a channel.
     pub fn unfinished_within(&self, range: SeqRange) -> SeqSet {
-        let mut needed = SeqSet::default();
+        let mut needed = self.unclaimed.backlog().within(range);
+        needed.append(&self.unclaimed.watched().within(range));
         let end = self.readable_end();
         if let Some(reached) = SeqRange::until(range.first(), end.min(range.last().next())) {
             for channel in self.channels.with_floor_below(reached.last().next()) {
@@ -138,6 +145,12 @@ impl Queue {
             kept.store(header.end_seq(), span, step.time);
         }
         let leaves_topic = self.paused_at.is_none() && !self.channels.is_empty();
+        if leaves_topic
+            && self.keeps_unclaimed(step)
+            && let Some(range) = SeqRange::until(header.first_seq, header.end_seq())
+        {
+            self.unclaimed.add_watched(range, step.time);
+        }
         for (seq, delay_ms) in batch.deferrals() {
             if leaves_topic {
                 let due = self.deferrals.release(seq, delay_ms, step.time);
@@ -156,17 +169,27 @@ impl Queue {
     }
 
     pub(super) fn unpause_topic(&mut self, step: &mut Step<'_>) {
-        if self.paused_at.take().is_none() {
+        let Some(paused_at) = self.paused_at.take() else {
             return;
-        }
+        };
         step.effects.push(Effect::TopicUnpaused);
         if !self.channels.is_empty() {
-            self.release(step);
+            self.release(paused_at, step);
         }
     }
 
-    /// What was held back leaves the topic, for all channels.
-    fn release(&mut self, step: &mut Step<'_>) {
+    /// Whether the messages that leave the topic now have to wait for a lasting channel.
+    fn keeps_unclaimed(&self, step: &Step<'_>) -> bool {
+        step.has_unclaimed() && !self.channels.has_lasting_channel()
+    }
+
+    /// What was held back, from `first` on, leaves the topic for all channels.
+    fn release(&mut self, first: Seq, step: &mut Step<'_>) {
+        if self.keeps_unclaimed(step)
+            && let Some(range) = SeqRange::until(first, self.next_seq())
+        {
+            self.unclaimed.add_backlog(range);
+        }
         let released = self.deferrals.release_all(step.time);
         step.effects
             .extend(released.into_iter().map(|(seq, due)| Effect::Deferred { seq, due }));
@@ -185,6 +208,7 @@ impl Queue {
             }
             self.paused_at = Some(next_seq);
         }
+        self.unclaimed.clear();
         self.deferrals.drop_unreleased();
         step.effects.push(Effect::TopicEmptied);
     }
@@ -193,6 +217,7 @@ impl Queue {
         let next_seq = self.next_seq();
         self.channels.clear();
         self.given_up = GivenUp::default();
+        self.unclaimed = Unclaimed::default();
         self.kept = None;
         self.trim_withdrawn();
         self.paused_at = None;

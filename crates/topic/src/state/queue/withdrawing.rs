@@ -4,7 +4,7 @@ use nsquorum_protocol::ChannelName;
 
 use super::Queue;
 use crate::state::step::Step;
-use crate::state::versions::{VERSION_FAILURES, VERSION_RELEASED};
+use crate::state::versions::{VERSION_FAILURES, VERSION_RELEASED, VERSION_UNCLAIMED};
 use crate::{Channel, ChannelIncarnation, Decision, Ending, Impact, Refusal, Seq, SeqRange, SeqSet, Settings};
 
 const WITHDRAWN_BYTES_MAX: u64 = 8 << 20;
@@ -66,10 +66,27 @@ impl Queue {
         skipped
     }
 
+    /// Whether a message is unfinished on some channel, given up, or in a backlog that waits for a channel. A watched
+    /// message does not count: on a topic with only ephemeral channels, its key would last until the topic is busy.
+    pub fn is_pending(&self, seq: Seq) -> bool {
+        let mut channels = self.channels.with_floor_below(seq.next());
+        (self.readable_end()..self.next_seq()).contains(&seq)
+            || self.unclaimed.backlog().contains(seq)
+            || self.given_up.numbers().contains(seq)
+            || (seq < self.next_seq() && channels.any(|channel| !channel.is_finished(seq)))
+    }
+
     /// It counts no message if this one holds no key any more.
-    pub(crate) fn impact_of_release(&self, seq: Seq, force: bool, settings: &Settings) -> Result<Impact, Refusal> {
+    pub(crate) fn impact_of_release(
+        &self,
+        seq: Seq,
+        force: bool,
+        settings: &Settings,
+        version: u16,
+    ) -> Result<Impact, Refusal> {
         let is_kept = (self.kept_from()..self.next_seq()).contains(&seq);
-        if !is_kept || settings.dedup_key().is_none() || self.released.contains(seq) {
+        let holds_key = is_kept || (version >= VERSION_UNCLAIMED && self.is_pending(seq));
+        if !holds_key || settings.dedup_key().is_none() || self.released.contains(seq) {
             return Ok(Impact::default());
         }
         let may_deliver = |channel: &&Channel| {
@@ -79,7 +96,8 @@ impl Queue {
             return Err(Refusal::StillDeliverable(channel.name().clone()));
         }
         let is_given_up = |channel: &Channel| self.channels.is_dead(channel, seq) || channel.withdrawn().contains(seq);
-        if force && !self.channels.iter().any(|channel| channel.begin() <= seq) {
+        let is_unclaimed = self.unclaimed.next(seq) == Some(seq);
+        if force && (is_unclaimed || !self.channels.iter().any(|channel| channel.begin() <= seq)) {
             return Err(Refusal::NoChannelHasFinished);
         }
         if !force && !self.channels.iter().any(is_given_up) {
@@ -100,7 +118,7 @@ impl Queue {
         settings: &Settings,
         step: &mut Step<'_>,
     ) -> Result<Decision, Refusal> {
-        if self.impact_of_release(seq, force, settings)?.messages > 0 {
+        if self.impact_of_release(seq, force, settings, step.version)?.messages > 0 {
             for view in Vec::from_iter(self.channels.dead_in(seq).filter_map(Channel::view)) {
                 self.withdraw(view, &[SeqRange::single(seq)], step);
             }

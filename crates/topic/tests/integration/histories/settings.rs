@@ -29,9 +29,8 @@ impl NaiveSettings {
     /// The value that holds for a topic.
     pub(crate) fn or_default(&self, name: &str) -> Option<&str> {
         self.get(name).or(match name {
-            "max_attempts" | "order" | "protect" | "retry" | "rate" | "max_in_flight" | "http_receive" | "fair" => {
-                Some("off")
-            }
+            "max_attempts" | "order" | "protect" | "retry" | "rate" | "max_in_flight" | "fair" => Some("off"),
+            "http_receive" => Some("on"),
             "missing_key" | "dedup_conflict" => Some("refuse"),
             "last_attempt" => Some("alone"),
             "compression" => Some("auto"),
