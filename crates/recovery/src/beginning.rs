@@ -87,7 +87,6 @@ pub fn begin_anew(
         take_over(&store, survivor, &keys, groups.collect())?;
     }
     let resends = !matches!(occasion, Occasion::Restore { resends: false, .. });
-    let is_backup = occasion != Occasion::LostMajority;
     let is_drill = match occasion {
         Occasion::LostMajority => old_cluster.is_drill(),
         Occasion::Restore { is_drill, .. } => is_drill,
@@ -113,7 +112,6 @@ pub fn begin_anew(
     };
     let members: Vec<Member> = address.iter().map(member).collect();
     let cluster = new_cluster(environment.random.as_ref()).restored(last_used.id, is_drill);
-    let cluster = cluster.with_backup_mark(is_backup);
     nsquorum_storage::begin_anew(&path, cluster, members, last_known)?;
     store.close()?;
     Ok(NewCluster {

@@ -39,6 +39,9 @@ pub(crate) fn give_up(state: &TopicState, purged: LogIndex) -> Vec<Event> {
             events.push(Event::PauseTopic);
         }
     }
+    if state.queue.unclaimed.first().is_some() {
+        events.push(Event::DropUnclaimed { ranges: ranges.clone() });
+    }
     if last.last() >= state.kept_from() {
         let below = last.last().next();
         events.push(Event::Release { below });

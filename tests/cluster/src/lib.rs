@@ -12,7 +12,7 @@
 //! `NSQUORUM_TOPICS`, `NSQUORUM_DISASTERS`, `NSQUORUM_RESIZES`, `NSQUORUM_LOST_DISKS`, `NSQUORUM_DEFERRED`;
 //! `NSQUORUM_BREAKS` and `NSQUORUM_KINDS` pick kinds of partitions and of disasters by name. `NSQUORUM_OTHER_BINARY` is
 //! the program of another release. Where the machine makes no network namespaces the tests that need them print `NOT
-//! RUN` and pass; `NSQUORUM_DEMAND_NETWORKS=1` makes that a failure.
+//! RUN` and pass; `NSQUORUM_DEMAND_NAMESPACES=1` makes that a failure.
 
 mod clients;
 mod clocks;

@@ -18,9 +18,9 @@ use anyhow::{Context, Result, bail};
 use crate::replica::{PEER_OFFSET, Place};
 
 /// Set where the test runs inside its namespace.
-const INSIDE: &str = "NSQUORUM_INSIDE_NETWORK";
+const INSIDE: &str = "NSQUORUM_INSIDE_NAMESPACE";
 /// Demands namespaces: a machine without the right to make them fails then, instead of saying so.
-const DEMANDED: &str = "NSQUORUM_DEMAND_NETWORKS";
+const DEMANDED: &str = "NSQUORUM_DEMAND_NAMESPACES";
 const FIRST_PORT: u16 = 4150;
 /// The networks of machines that refuse are numbered from here on, and the router's tables that lead there.
 const REFUSING: usize = 100;
@@ -29,7 +29,7 @@ const TCP: &str = "6";
 
 /// Runs `body` in a new network, as this test again in another process. Where the machine has no right to make one it
 /// says `NOT RUN` past every capture of output, and the test ends without having shown anything;
-/// `NSQUORUM_DEMAND_NETWORKS=1` makes that a failure.
+/// `NSQUORUM_DEMAND_NAMESPACES=1` makes that a failure.
 ///
 /// `test` is the name of the calling test, as on its command line.
 ///

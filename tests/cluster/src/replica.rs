@@ -132,6 +132,11 @@ impl Replica {
         self.argv.extend(["--join".to_owned(), peers.join(",")]);
     }
 
+    /// From its next start on, the node wants no second replica of a topic.
+    pub fn keep_one_replica(&mut self) {
+        self.argv.push("--replication-factor=1".to_owned());
+    }
+
     /// From its next start on it names itself as the only seed.
     pub fn seed_alone(&mut self) {
         self.argv

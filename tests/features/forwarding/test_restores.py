@@ -325,7 +325,7 @@ class RecoveredMember(unittest.TestCase):
 
         for node in others:
             node.kill()
-        recovered.restart()
+        recovered.serve(*recovered.flags, "--replication-factor=1")
         recovered.publish("invoices", NEW)
         for node in others:
             node.launch(*node.flags)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use nsquorum_ids::{GroupId, LogIndex, NodeId, Term};
 use nsquorum_protocol::TopicName;
-use nsquorum_storage::{ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog, LogId, StorageError};
+use nsquorum_storage::{CheckpointSlot, ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog, LogId, StorageError};
 use openraft::Raft;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -324,7 +324,25 @@ async fn recover(
         let machine = GroupStateMachine::open(log.clone(), environment, condition, machine, &checkpoints, reclaim);
         Ok((log, machine.map_err(|error| quarantined(group, &error))?))
     };
-    context.environment.run_blocking(opening).await
+    let (log, machine) = context
+        .environment
+        .run_blocking::<Result<_, ConsensusError>>(opening)
+        .await?;
+    purge_below_snapshot(&*log).await?;
+    Ok((log, machine))
+}
+
+/// A crash can come between the installing of a snapshot and the purge of the log. openraft completes that at its start
+/// only if the log ends in no later term than the snapshot, and otherwise appends behind a hole.
+async fn purge_below_snapshot(log: &dyn GroupLog) -> Result<(), StorageError> {
+    let snapshot = log.checkpoint_position(CheckpointSlot::Purge);
+    let is_beyond_log = |snapshot: &LogId| log.state().last.is_some_and(|last| last.index < snapshot.index);
+    let Some(snapshot) = snapshot.filter(is_beyond_log) else {
+        return Ok(());
+    };
+    let (sender, receiver) = oneshot::channel();
+    log.purge(snapshot, Box::new(move |result| drop(sender.send(result))));
+    receiver.await.unwrap_or(Err(StorageError::Closed))
 }
 
 fn quarantined(group: GroupId, cause: &dyn fmt::Display) -> ConsensusError {

@@ -752,7 +752,10 @@ impl Cluster for ClusterNode {
     fn is_restoring(&self, group: GroupId) -> bool {
         let Self { status, metadata, .. } = self;
         // Only a restored cluster pays for the look at the group, which a leader takes at each step.
-        let handle = status.is_from_backup.then(|| status.registry.get(group)).flatten();
+        let handle = status
+            .waits_for_second_disk
+            .then(|| status.registry.get(group))
+            .flatten();
         let has_one_replica = group == GroupId::METADATA || handle.is_some_and(|handle| handle.decides_alone());
         status.is_restoring(group, &metadata.borrow(), has_one_replica)
     }
@@ -885,7 +888,7 @@ fn status_sources(
         health: Arc::clone(&context.health),
         reporters: peers.map(|peers| Reporters::new(&peers.links, Arc::clone(report_calls))),
         names_others: peers.is_some_and(|peers| peers.names_others),
-        is_from_backup: cluster.is_some_and(ClusterId::is_from_backup),
+        waits_for_second_disk: cluster.is_some_and(ClusterId::waits_for_second_disk),
     }
 }
 

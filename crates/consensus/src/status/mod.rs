@@ -304,8 +304,8 @@ pub(crate) struct StatusSources {
     pub(crate) reporters: Option<Reporters>,
     /// See [`ClusterPeers::names_others`](crate::ClusterPeers::names_others).
     pub(crate) names_others: bool,
-    /// Whether `restore` has made the cluster. After `recover`, which ends an outage, no publish is refused.
-    pub(crate) is_from_backup: bool,
+    /// See [`ClusterId::waits_for_second_disk`](nsquorum_ids::ClusterId::waits_for_second_disk).
+    pub(crate) waits_for_second_disk: bool,
 }
 
 impl StatusSources {
@@ -390,7 +390,7 @@ impl StatusSources {
 
     /// See [`Cluster::is_restoring`](crate::Cluster::is_restoring).
     pub(crate) fn is_restoring(&self, group: GroupId, state: &MetadataState, has_one_replica: bool) -> bool {
-        let was_restored = self.is_from_backup && state.had_peers();
+        let was_restored = self.waits_for_second_disk && state.had_peers();
         state.is_restoring(group) || was_restored && has_one_replica && state.wants_copies(group, self.names_others)
     }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_ids::{GroupId, NodeId, Term};
 use nsquorum_links::{Lane, Service};
-use nsquorum_storage::NodeStore as _;
+use nsquorum_storage::{CheckpointSlot, ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog as _, NodeStore as _};
 use nsquorum_virtual_time::{environment, in_virtual_time};
 
 use crate::cluster::{PATIENCE, TestCluster, name, node, until, within};
@@ -437,6 +437,45 @@ fn a_follower_that_was_away_for_long_gets_a_snapshot_and_the_log_after_it() {
         }
         until("the snapshot is installed", || cluster.purged(away, group)).await;
         ledger.settle(&mut cluster, group).await;
+    });
+}
+
+#[test]
+fn a_short_log_of_a_later_term_is_purged_if_a_crash_has_cut_off_the_installing_of_a_snapshot() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::start_with(3, 16 << 10).await;
+        let mut ledger = Ledger::default();
+        let group = cluster.create(node(1), "orders").await.group;
+        let leader = cluster.leader(group).await;
+        let created = cluster.submit(leader, group, None, vec![create_channel("work")]);
+        assert!(matches!(within(created).await, Ok(Written::Ok(_))));
+        let away = others(&cluster, leader).await[0];
+        cluster.write(group, "before", &mut ledger).await;
+        cluster.kill(away);
+        until_purged(&cluster, group, || "x".repeat(1000), &mut ledger).await;
+        for id in cluster.alive() {
+            cluster.kill(id);
+        }
+        let of_leader = cluster.store(leader).open_group(group).unwrap();
+        let snapshot = of_leader.checkpoint(CheckpointSlot::Purge).unwrap().unwrap();
+        let end = snapshot.log_id.unwrap();
+
+        let store = cluster.store(away);
+        let log = store.open_group(group).unwrap();
+        let next = log.state().last.unwrap().index.next();
+        assert!(next < end.index);
+        let header = bytes::BytesMut::zeroed(ENTRY_HEADER_BYTES);
+        let uncommitted = Entry::seal(header, EntryKind::Blank, group, Term::new(end.term.get() + 1), next);
+        log.append(vec![uncommitted], Box::new(|_| {}));
+        let (done, written) = tokio::sync::oneshot::channel();
+        let slots = [CheckpointSlot::Newest, CheckpointSlot::Purge];
+        log.put_checkpoint(&slots, snapshot, Box::new(|result| drop(done.send(result))));
+        written.await.unwrap().unwrap();
+        drop((log, store));
+
+        cluster.boot(away).await;
+        let is_purged = || (cluster.purged(away, group) == Some(end.index)).then_some(());
+        until("the log begins behind the snapshot", is_purged).await;
     });
 }
 

@@ -181,7 +181,7 @@ fn consequences(args: &RecoverArgs, survey: &Survey) -> String {
          - What only {others} had is lost. Say yes only if their disks are gone for good. If one of them can\n  \
            still be read, say no: start it, or copy its data directory here and name it with another --data-path.\n\
          - The other nodes can never join the new cluster with the data that they have now.\n\
-         - Until other nodes have joined it, OK means one disk.\n\
+         - It takes no publish until a second node has a copy, unless it runs with --replication-factor 1.\n\
          - Consumers go on where they were, as far as these directories know. New messages get much higher ids.\n"
     )
 }

@@ -146,6 +146,7 @@ async fn what_the_last_disk_had_is_delivered_and_the_old_nodes_are_refused() {
         said.contains(TOPIC) && said.contains("flags that it always had"),
         "{said}"
     );
+    left.keep_one_replica();
     left.start().unwrap();
     left.until_serving().await.unwrap();
     has_everything(left, next_seq, &stored).await;
@@ -186,9 +187,17 @@ async fn a_survivor_that_had_replaced_another_node_starts_with_its_old_flags() {
     let recovered = recover(&node.disk().data(), &["--yes"]);
     assert_eq!(recovered.status.code(), Some(0), "{recovered:?}");
     node.start().unwrap();
+    let waits = until("it refuses what only its disk would have", DEADLINE, async || {
+        let answer = post(&node.place().http(), &format!("/pub?topic={TOPIC}"), b"early").await;
+        Ok(answer.is_ok_and(|answer| answer.text.contains("RESTORING")))
+    });
+    waits.await.unwrap();
+    fleet.nodes[1].replace_disk().unwrap();
+    fleet.nodes[1].start().unwrap();
+    let node = &mut fleet.nodes[0];
     node.until_serving().await.unwrap();
     has_everything(node, 1, &BTreeSet::new()).await;
-    let warns = until("it warns of the only disk", DEADLINE, async || {
+    let warns = until("it warns of the missing third disk", DEADLINE, async || {
         let status = node.status().await?;
         let is_meant = |problem: &serde_json::Value| problem["code"] == "few_copies";
         Ok(status["details"].as_array().is_some_and(|all| all.iter().any(is_meant)))
