@@ -26,5 +26,6 @@ VOLUME /data
 EXPOSE 4150 4151 4160 4161 4170
 # A command that begins with /nsqd or /nsqlookupd, as for the image nsqio/nsq, runs the program under that name.
 ENTRYPOINT ["/usr/bin/nsquorum"]
-# Whoever runs the container decides who reaches its ports. Only commands inside the container may administer.
-CMD ["serve", "--client-networks=all"]
+# Whoever runs the container decides who reaches its ports. Only commands inside the container may administer:
+# rootless Podman passes everybody else on from the container's own address.
+CMD ["serve", "--client-networks=all", "--admin-networks=localhost"]

@@ -86,7 +86,8 @@ impl Trust {
             _ if caller.is_proxied => false,
             Network::Local => caller.is_here,
             Network::Localhost => ip.is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST),
-            Network::Cluster => ip.is_some_and(&is_member),
+            // A container's port forwarder connects from the container's own address.
+            Network::Cluster => ip.is_some_and(|ip| is_member(ip) && (ip.is_loopback() || !caller.is_here)),
             Network::None => false,
         });
         covering.map(Network::trust).max().unwrap_or_default()
@@ -154,12 +155,24 @@ impl FromStr for Network {
             "cluster" => Self::Cluster,
             "all" => Self::All,
             "none" => Self::None,
-            addresses => Self::Addresses(match addresses.parse::<IpAddr>() {
+            addresses => Self::Addresses(canonical(match addresses.parse::<IpAddr>() {
                 Ok(address) => IpNet::from(address),
                 Err(_) => addresses.parse().map_err(|_| InvalidNetwork(text.to_owned()))?,
-            }),
+            })),
         })
     }
+}
+
+/// IPv4-mapped addresses count as IPv4, as those of callers do.
+fn canonical(addresses: IpNet) -> IpNet {
+    const MAPPED_PREFIX_BITS: u8 = 96;
+    let address = addresses.addr().to_canonical();
+    let bits = addresses
+        .prefix_len()
+        .checked_sub(MAPPED_PREFIX_BITS)
+        .filter(|_| address.is_ipv4());
+    bits.and_then(|bits| IpNet::new(address, bits).ok())
+        .unwrap_or(addresses)
 }
 
 #[cfg(test)]
@@ -194,6 +207,19 @@ mod tests {
     }
 
     #[test]
+    fn cluster_leaves_out_a_forwarder_at_the_nodes_own_address() {
+        let trust = |caller| Trust::of(&[Network::Cluster], caller, |_| true);
+        let elsewhere = Whereabouts {
+            is_here: false,
+            ..here("10.0.0.6")
+        };
+        assert_eq!(
+            [here("10.0.0.5"), elsewhere].map(trust),
+            [Trust::Stranger, Trust::Nearby]
+        );
+    }
+
+    #[test]
     fn networks_have_the_usual_spellings() {
         let contains = |network: &str, ip: &str| match network.parse().unwrap() {
             Network::Addresses(addresses) => addresses.contains(&ip.parse::<IpAddr>().unwrap()),
@@ -206,6 +232,7 @@ mod tests {
         );
         assert!(contains("192.0.2.7", "192.0.2.7") && !contains("192.0.2.7", "192.0.2.8"));
         assert!(contains("fd00::/8", "fd12::1") && !contains("fd00::/8", "10.0.0.1"));
+        assert!(contains("::ffff:10.0.0.0/104", "10.2.3.4") && contains("::ffff:192.0.2.7", "192.0.2.7"));
         assert_eq!("cluster".parse(), Ok(Network::Cluster));
         for wrong in ["", "everybody", "10.0.0.0/33", "10.0.0", "queue.example"] {
             assert!(wrong.parse::<Network>().is_err(), "{wrong}");

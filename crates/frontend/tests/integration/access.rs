@@ -45,7 +45,7 @@ async fn a_request_that_a_proxy_has_passed_on_is_not_local() {
         ..only_from("local")
     })
     .await;
-    for header in ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"] {
+    for header in ["Forwarded", "X-Forwarded-For", "X-Forwarded-Proto", "X-Real-IP", "Via"] {
         let header = format!("{header}: 192.0.2.7\r\n");
         let published = with_headers(&node, "POST /pub?topic=t", &header, "x").await;
         assert!(published.body.contains("--client-networks"), "{header}");

@@ -17,12 +17,19 @@ pub(super) struct SignedIn;
 #[derive(Clone)]
 pub struct RouteOfNsq;
 
-/// By any of these a proxy says that it has passed a request on.
-pub(crate) const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
+/// Whether a proxy says by this header that it has passed a request on.
+pub(crate) fn is_proxy_header(name: &[u8]) -> bool {
+    const PREFIX: &[u8] = b"x-forwarded-";
+    let has_prefix = name
+        .get(..PREFIX.len())
+        .is_some_and(|start| start.eq_ignore_ascii_case(PREFIX));
+    let is_named = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+    has_prefix || ["forwarded", "x-real-ip", "via"].into_iter().any(is_named)
+}
 
 /// Whether a proxy says that it has passed the request on.
 pub fn is_proxied(headers: &HeaderMap) -> bool {
-    headers.keys().any(|name| PROXY_HEADERS.contains(&name.as_str()))
+    headers.keys().any(|name| is_proxy_header(name.as_ref()))
 }
 
 /// Gives a request its [`Holder`], once: a token that is revoked meanwhile must not lift the filters of its answer.

@@ -9,7 +9,7 @@ mod sign_on;
 mod tokens;
 
 use std::future::Future;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -29,8 +29,8 @@ pub use sign_on::SignOn;
 pub use tokens::{Holder, Reload, Session, Tokens};
 
 use self::audit::BegunChange;
-pub(crate) use self::callers::PROXY_HEADERS;
 use self::callers::bearer;
+pub(crate) use self::callers::is_proxy_header;
 use self::foreign_pages::{is_for_foreign_host, page_of};
 use self::refused_callers::RefusedCallers;
 use crate::{RemoteClient, Request};
@@ -436,6 +436,20 @@ impl Access {
             result,
             server_grants,
             may_skip_audit: caller.may_skip_audit(),
+        }
+    }
+
+    /// The address that stands for a client's machine. The nodes' machines count as one, because a client there has
+    /// another address at each node.
+    pub fn machine_of(&self, client: &RemoteClient) -> Option<IpAddr> {
+        let cluster = self.0.settings.cluster.as_ref();
+        let is_member = cluster
+            .zip(client.ip)
+            .is_some_and(|(cluster, ip)| (cluster.is_member)(ip));
+        if client.is_here || is_member {
+            Some(Ipv4Addr::LOCALHOST.into())
+        } else {
+            client.ip
         }
     }
 

@@ -74,7 +74,7 @@ mod tests {
             });
             let sign_on = SignOnFlags {
                 proxies: vec![proxies.to_owned()],
-                header: "x-forwarded-user".to_owned(),
+                header: "remote-user".to_owned(),
             };
             let found = trusted_proxy(&access, &sign_on, machine.parse().ok()).map(|ip| ip.to_string());
             assert_eq!(found.as_deref(), trusted, "{network} {proxies}");

@@ -43,6 +43,8 @@ pub struct Configuration {
     pub args: ServeArgs,
     /// For the log, which has not started while the settings are read.
     pub warnings: Vec<String>,
+    /// The variables that begin like a setting's, and are none.
+    pub unknown_variables: Vec<String>,
     /// The configuration file, if there is one.
     pub file: Option<PathBuf>,
     matches: ArgMatches,
@@ -59,6 +61,10 @@ impl Configuration {
         let given = Self::parse(&sources).args;
         if given.has_accounts() {
             sources.default_to("client-networks", "all");
+        }
+        // Rootless Podman passes every visitor of a published port on from the container's own address.
+        if sources.is_in_podman {
+            sources.default_to("admin-networks", "localhost,cluster");
         }
         sources.judge_slips();
         let mut contradictions = given.contradictions();
@@ -115,6 +121,7 @@ impl Configuration {
         Self {
             args,
             warnings: sources.warnings.clone(),
+            unknown_variables: sources.unknown_variables.clone(),
             file: None,
             matches,
         }

@@ -13,6 +13,27 @@ use super::setting::{Setting, VARIABLE_PREFIX};
 pub const FILE_VARIABLE: &str = "NSQUORUM_CONFIG";
 /// Variables that begin so are meant for a node, and ignoring one may leave it alone.
 const SLIPS: [&str; 3] = ["CLUSTER_SEED", "CLUSTER_SECRET", "SEEDS"];
+/// An unknown variable with one of these words was probably meant to guard the node.
+const GUARD_WORDS: [&str; 16] = [
+    "ACCOUNT",
+    "ACCOUNTS",
+    "ADMIN",
+    "AUDIT",
+    "AUTH",
+    "CERT",
+    "ENCRYPT",
+    "ENCRYPTION",
+    "ERASE",
+    "NETWORK",
+    "NETWORKS",
+    "REQUIRE",
+    "SECRET",
+    "SSL",
+    "TLS",
+    "TOKENS",
+];
+/// The commands, the libraries and the log read these.
+const OF_OTHERS: [&str; 7] = ["CONFIG", "LOG", "SERVER", "TIMEOUT", "TLS_CA", "TOKEN", "TOKEN_FILE"];
 const MISTAKE_CHARS_MAX: usize = 400;
 /// More are in a file that is no configuration.
 const MISTAKES_SHOWN_MAX: usize = 50;
@@ -69,6 +90,9 @@ pub struct Sources {
     pub(super) mistakes: Mistakes,
     pub(super) warnings: Vec<String>,
     pub(super) has_file: bool,
+    pub(super) is_in_podman: bool,
+    /// Variables with the prefix that nothing reads.
+    pub(super) unknown_variables: Vec<String>,
     /// The variables that are no settings, each with the setting that was probably meant.
     slips: Vec<(String, &'static Setting)>,
 }
@@ -119,6 +143,7 @@ impl Sources {
     pub fn read_variables(&mut self, variables: impl IntoIterator<Item = (OsString, OsString)>) {
         for (name, value) in variables {
             let name = name.to_string_lossy();
+            self.is_in_podman |= name == "container" && value == "podman";
             let Some(key) = name.strip_prefix(VARIABLE_PREFIX) else {
                 continue;
             };
@@ -127,14 +152,36 @@ impl Sources {
                     continue;
                 }
                 // A file of variables that was saved with CRLF leaves the CR in each value.
-                let trimmed = value.to_str().map(|text| text.trim().into());
-                self.give(setting, Origin::Variable, vec![trimmed.unwrap_or(value)]);
+                let trimmed = value.to_str().map(str::trim);
+                if trimmed.is_some_and(|text| text.contains(['\r', '\n'])) {
+                    // The rest may be further variables, which are not set then.
+                    let text = format!("{} has a line break", visible(&name));
+                    self.mistakes.add(Origin::Variable, &text);
+                    continue;
+                }
+                self.give(
+                    setting,
+                    Origin::Variable,
+                    vec![trimmed.map_or(value.clone(), OsString::from)],
+                );
             } else if is_near_file_variable(&name) && !value.is_empty() && !self.has_file {
                 let text = format!("{} is no setting; did you mean {FILE_VARIABLE}?", visible(&name));
                 self.mistakes.add(Origin::Variable, &text);
             } else if let Some(meant) = meant_by(key).filter(|_| !value.is_empty()) {
                 self.slips.push((name.into_owned(), meant));
+            } else if !value.is_empty() && !is_of_platform(key) && !OF_OTHERS.contains(&key) {
+                self.note_unknown(&visible(&name), key);
             }
+        }
+    }
+
+    fn note_unknown(&mut self, name: &str, key: &str) {
+        let words = key.to_uppercase();
+        if words.split('_').any(|word| GUARD_WORDS.contains(&word)) {
+            let text = format!("{name} is no setting, and looks like a guard that would be missing: mend or unset it");
+            self.mistakes.add(Origin::Variable, &text);
+        } else {
+            self.unknown_variables.push(name.to_owned());
         }
     }
 
@@ -159,10 +206,14 @@ fn is_near_file_variable(name: &str) -> bool {
     name != FILE_VARIABLE && strsim::osa_distance(stem, FILE_VARIABLE) <= 1
 }
 
+/// Kubernetes makes such variables for each Service, and Docker for each linked container.
+fn is_of_platform(key: &str) -> bool {
+    key.starts_with("ENV_") || key.split('_').any(|word| matches!(word, "PORT" | "SERVICE"))
+}
+
 /// The setting that a variable is close to. `key` is its name without the prefix.
 fn meant_by(key: &str) -> Option<&'static Setting> {
-    // Kubernetes makes variables with these words for each Service.
-    if key.split('_').any(|word| matches!(word, "PORT" | "SERVICE")) {
+    if is_of_platform(key) {
         return None;
     }
     if let Some(file) = Setting::named(&format!("{}_file", key.to_lowercase())) {

@@ -90,6 +90,38 @@ fn a_misspelt_variable_that_leaves_its_setting_without_a_value_is_a_mistake() {
 }
 
 #[test]
+fn an_unknown_variable_stops_the_node_if_it_has_the_word_of_a_guard() {
+    for name in ["NSQUORUM_REQUIRE_TLS", "NSQUORUM_ACCOUNTS_REQUIRED"] {
+        let found = mistakes(sources("", &[(name, "true")], &[]));
+        assert!(found[0].starts_with(&format!("{name} is no setting")), "{found:?}");
+    }
+    let others = [("NSQUORUM_TOPIC", "invoices"), ("NSQUORUM_TLS_CA", "ca.pem")];
+    let configuration = on(64 * GIB, sources("", &others, &[])).unwrap();
+    assert_eq!(configuration.unknown_variables, ["NSQUORUM_TOPIC"]);
+}
+
+#[test]
+fn a_variable_with_a_line_break_is_a_mistake() {
+    let variables = [("NSQUORUM_NODE_NAME", "a\nNSQUORUM_REQUIRE_ACCOUNTS=true")];
+    assert_eq!(
+        mistakes(sources("", &variables, &[])),
+        ["NSQUORUM_NODE_NAME has a line break"]
+    );
+}
+
+#[test]
+fn under_podman_only_localhost_and_the_cluster_administer_unasked() {
+    let networks = |file: &str| {
+        let configuration = on(64 * GIB, sources(file, &[("container", "podman")], &[])).unwrap();
+        crate::shared_settings::sorted(&configuration.args.access.admin_networks).join(",")
+    };
+    assert_eq!(
+        ["", "admin_networks = 'local'"].map(networks),
+        ["cluster,localhost", "local"]
+    );
+}
+
+#[test]
 fn a_misspelt_variable_for_the_file_is_a_mistake() {
     for slip in ["NSQUORUM_CONFG", "NSQUORUM_CONFIG_FILE"] {
         let mut sources = Sources::default();
