@@ -171,8 +171,10 @@ pub struct ChangeOptions {
     pub dry_run: bool,
     /// From a dry run.
     pub as_of: Option<Bound>,
-    /// nsqadmin may have sent it, and then sends the same to every node.
+    /// It has come by one of nsqd's own routes.
     pub from_nsq_route: bool,
+    /// 0 unless nsqadmin has sent it. Then it sends the same to at least so many nodes.
+    pub nsqadmin_nodes: u32,
     /// Of all requests with this id at most one takes effect.
     pub request: Option<u64>,
 }
@@ -216,7 +218,7 @@ pub struct Effect {
     /// Withdrawn messages that a seek skips, or brings back if it was asked to.
     #[serde(skip_serializing_if = "is_default")]
     pub withdrawn: u64,
-    /// Given-up messages that go with a deleted topic or channel.
+    /// Given-up messages that go with a deleted topic or channel, or that a redrive without `given_up` leaves.
     #[serde(skip_serializing_if = "is_default")]
     pub given_up: u64,
     /// At most so many retained messages are lost.
@@ -225,7 +227,7 @@ pub struct Effect {
     /// At most so many dedup keys are forgotten.
     #[serde(skip_serializing_if = "is_default")]
     pub keys: u64,
-    /// Earlier messages that the new channels of a set-up do not get.
+    /// Earlier messages that the new channels of a set-up do not get. Of a created channel: only retained ones.
     #[serde(skip_serializing_if = "is_default")]
     pub missed: u64,
     /// At most so many stored messages get their order keys from a new rule.
@@ -301,6 +303,20 @@ impl Effect {
         } else {
             format!("{gets}, and begins behind {earlier}.")
         })
+    }
+
+    /// Of a created channel: how it gets the retained messages that it misses. `None` if it misses none.
+    pub fn missed_by_channel(&self, topic: &str, channel: &str) -> Option<String> {
+        let missed = counted(self.missed, "retained message");
+        let seek = format!("nsquorum channel seek {topic} {channel} --to begin");
+        (self.missed > 0).then(|| format!("It begins behind {missed}. `{seek}` delivers them too."))
+    }
+
+    /// Of a redrive of dead letters: what it leaves. `None` if the channel has no given-up messages.
+    pub fn left_by_redrive(&self) -> Option<String> {
+        let left = counted(self.given_up, "given-up message");
+        (self.given_up > 0)
+            .then(|| format!("It leaves {left}, which may have been handled. `--given-up` redrives those."))
     }
 
     /// Of a finish, or the release of a key: which messages will overtake the correction. `None` if none waits.
@@ -459,6 +475,7 @@ impl ChangeOptions {
         dry_run: false,
         as_of: None,
         from_nsq_route: true,
+        nsqadmin_nodes: 0,
         request: None,
     };
 }

@@ -135,7 +135,7 @@ pub enum ErrorCode {
     TopicFull,
     /// The marks of withdrawn messages are at their bound.
     TooManyWithdrawn,
-    /// The channel lacks `http_receive=on`.
+    /// The channel has `http_receive=off`, or is ephemeral or a view of dead letters.
     HttpReceiveOff,
     /// A receipt is damaged, or of another topic or channel.
     InvalidReceipt,
@@ -145,7 +145,7 @@ pub enum ErrorCode {
     MsgTooBig,
     /// A message has no body.
     MsgEmpty,
-    /// A message's delay is longer than the topic allows.
+    /// A message's delay is no number of milliseconds, or longer than the topic allows.
     InvalidDefer,
     /// The body is compressed, and would have to be split into lines.
     BodyCompressed,

@@ -13,6 +13,8 @@ pub enum MessageOutcome {
     Consumed,
     /// A consumer has finished it at its sixth delivery or later, so its library has probably given it up.
     GivenUp,
+    /// It was a dead letter, and a consumer of `CHANNEL.dead` has finished it.
+    ConsumedAsDead,
     /// The channel or the topic was emptied.
     Emptied,
     /// An administrator has finished it.
@@ -43,6 +45,7 @@ impl MessageOutcome {
         match self {
             Self::Consumed => "consumed",
             Self::GivenUp => "probably given up",
+            Self::ConsumedAsDead => "consumed as a dead letter",
             Self::Emptied => "emptied",
             Self::Cancelled => "cancelled",
             Self::Discarded => "discarded",

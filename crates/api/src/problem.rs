@@ -86,12 +86,8 @@ pub enum ProblemCode {
     Failing,
     /// A topic has 80% of its `max_bytes`, or more.
     TopicFull,
-    /// A deferred message is due after its dedup key expires.
-    KeyExpires,
     /// An `xml:` rule took a key from an ambiguous or malformed body within the last day.
     DoubtfulKeys,
-    /// A deferred publish was a duplicate of a message in flight within the last day.
-    RetryDropped,
     /// Within the last day a message was stored only because `dedup_conflict` or `missing_key` is `store`.
     KeyFaults,
     /// Messages wait at a forwarding node, and the cluster does not take them.
@@ -114,7 +110,7 @@ pub enum ProblemCode {
     AccountRefused,
     /// In the last five minutes a node has refused a machine that is not in `--client-networks`. This is advice.
     ClientRefused,
-    /// The attempts of a channel with `http_receive` last under an hour, so an outage makes dead letters. This is
+    /// The attempts of a channel with workers over HTTP last under an hour, so an outage makes dead letters. This is
     /// advice.
     ShortRetries,
     /// A key rule looks like two rules without a comma between them. This is advice.

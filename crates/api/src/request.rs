@@ -186,7 +186,14 @@ impl Request {
                 force: given.flag("force")?,
                 settings: given.rest()?,
             }),
-            Route::Redrive => Operation::Change(TopicChange::Redrive(given.channel()?, given.selection()?)),
+            Route::Redrive => {
+                let redrive = if given.flag("given_up")? {
+                    TopicChange::RedriveGivenUp
+                } else {
+                    TopicChange::Redrive
+                };
+                Operation::Change(redrive(given.channel()?, given.selection()?))
+            }
             Route::Discard => {
                 let (channel, selection) = (given.channel()?, given.selection()?);
                 if given.flag("all")? != (selection == Selection::All) {

@@ -185,6 +185,11 @@ impl Dialog {
             self.fields
                 .push(Field::checkbox("with_withdrawn", label, query.text("with_withdrawn")));
         }
+        if action.kind == Kind::Redrive && !query.text("pick").is_empty() {
+            let label = "Redrive the given-up ones among them instead, which may have been handled";
+            self.fields
+                .push(Field::checkbox("given_up", label, query.text("given_up")));
+        }
         self.fields.push(Field::text(
             "reason",
             "Reason",

@@ -59,6 +59,8 @@ pub struct FrontendConfig {
     pub publish_timeout: Duration,
     /// How long a consumer over HTTP may hold a message, with all extensions.
     pub lease_max: Duration,
+    /// The longest delay that a worker over HTTP gets on any channel.
+    pub delay_max: Duration,
     /// Lets consumers settle the messages that they hold before the node stops.
     pub drain: Drain,
     /// The name under which others reach this node (`/info`).

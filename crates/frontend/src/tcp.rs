@@ -80,7 +80,10 @@ impl TcpServer {
         let remote_ip = address.map(|address| address.ip().to_string()).unwrap_or_default();
         let (broker, config, metrics) = (self.broker.clone(), Arc::clone(&self.config), self.metrics.clone());
         let (seats, busy) = (self.seats.clone(), self.busy.clone());
+        let remote = RemoteClient::of(&socket);
+        let machine = config.access.machine_of(&remote);
         let registration = self.registry.register(ClientDescription {
+            machine,
             client_id: remote_ip.clone(),
             hostname: remote_ip.clone(),
             remote_address: self.remote_address(address),
@@ -92,8 +95,8 @@ impl TcpServer {
             metrics.connections.increment(1);
             let record = registration.record();
             let parts = ConnectionParts {
-                stranger: config.access.caller_of(&RemoteClient::of(&socket)),
-                broker,
+                stranger: config.access.caller_of(&remote),
+                broker: broker.on_machine(machine),
                 config,
                 metrics: metrics.clone(),
                 record,

@@ -37,48 +37,88 @@ pub enum BodyError {
 /// Reads the body if it has at most `bytes_max` bytes. A body that arrives in one piece is not copied. A body that
 /// announces too great a length is refused before it is read.
 pub async fn read_body(request: &mut Request, bytes_max: usize) -> Result<Bytes, BodyError> {
-    read_body_with(request, bytes_max, |_| {}).await
+    let mut reader = BodyReader::new(bytes_max);
+    reader.read(request, bytes_max, |_| {}).await?;
+    Ok(reader.into_bytes())
 }
 
-/// Reads the body as [`read_body`] does, and tells `progress` the size of each piece that arrives.
-pub async fn read_body_with(
-    request: &mut Request,
+/// Reads a body as [`read_body`] does, in steps.
+#[derive(Debug)]
+pub struct BodyReader {
     bytes_max: usize,
-    progress: impl Fn(usize),
-) -> Result<Bytes, BodyError> {
-    let body = request.body_mut();
-    if body.size_hint().lower() > bytes_max as u64 {
-        return Err(BodyError::TooLong);
+    first: Bytes,
+    whole: BytesMut,
+}
+
+impl BodyReader {
+    /// For a body of at most `bytes_max` bytes.
+    pub fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes_max,
+            first: Bytes::new(),
+            whole: BytesMut::new(),
+        }
     }
-    let expected = usize::try_from(body.size_hint().lower()).unwrap_or(0);
-    let (mut first, mut whole) = (Bytes::new(), BytesMut::new());
-    while let Some(frame) = body.frame().await {
-        let frame = match frame {
-            Ok(frame) => frame,
-            Err(error) => {
-                note_fault(request, &error);
-                return Err(BodyError::Broken);
-            }
-        };
-        let Ok(data) = frame.into_data() else {
-            continue;
-        };
-        progress(data.len());
-        if first.len() + whole.len() + data.len() > bytes_max {
+
+    /// How many bytes have arrived.
+    pub fn bytes(&self) -> usize {
+        self.first.len() + self.whole.len()
+    }
+
+    /// Reads until the body ends, or has more than `room_bytes`. Returns whether it has ended. `progress` is told the
+    /// size of each piece that arrives.
+    pub async fn read(
+        &mut self,
+        request: &mut Request,
+        room_bytes: usize,
+        progress: impl Fn(usize),
+    ) -> Result<bool, BodyError> {
+        let expected = usize::try_from(request.body().size_hint().lower()).unwrap_or(usize::MAX);
+        if expected > self.bytes_max {
             return Err(BodyError::TooLong);
         }
-        if first.is_empty() && whole.is_empty() {
-            first = data;
-            continue;
+        while self.bytes() <= room_bytes {
+            let frame = match request.body_mut().frame().await {
+                None => return Ok(true),
+                Some(Ok(frame)) => frame,
+                Some(Err(error)) => {
+                    note_fault(request, &error);
+                    return Err(BodyError::Broken);
+                }
+            };
+            if let Ok(data) = frame.into_data() {
+                progress(data.len());
+                self.add(data, expected)?;
+            }
+        }
+        Ok(false)
+    }
+
+    fn add(&mut self, data: Bytes, expected: usize) -> Result<(), BodyError> {
+        if self.bytes() + data.len() > self.bytes_max {
+            return Err(BodyError::TooLong);
+        }
+        if self.bytes() == 0 {
+            self.first = data;
+            return Ok(());
         }
         // Copied at once: pieces of a byte each would take much more memory than they have bytes.
-        if whole.is_empty() {
-            whole.reserve(expected.max(first.len() + data.len()));
-            whole.extend_from_slice(&std::mem::take(&mut first));
+        if self.whole.is_empty() {
+            self.whole.reserve(expected.max(self.first.len() + data.len()));
+            self.whole.extend_from_slice(&std::mem::take(&mut self.first));
         }
-        whole.extend_from_slice(&data);
+        self.whole.extend_from_slice(&data);
+        Ok(())
     }
-    Ok(if whole.is_empty() { first } else { whole.freeze() })
+
+    /// What has arrived.
+    pub fn into_bytes(self) -> Bytes {
+        if self.whole.is_empty() {
+            self.first
+        } else {
+            self.whole.freeze()
+        }
+    }
 }
 
 /// Reads and drops what is left of a body, within bounds. Whether all of it was read: otherwise the connection cannot

@@ -37,7 +37,7 @@ pub use access::{
     Recording, Reload, RouteOfNsq, Session, SignOn, Tokens, account_of, client_of, is_proxied, names_in,
     refusal_response, team_of,
 };
-pub use body::{BodyError, DRAIN_BYTES_MAX, drain_time, read_body, read_body_with};
+pub use body::{BodyError, BodyReader, DRAIN_BYTES_MAX, drain_time, read_body};
 pub use client::{ExchangeError, SMALL_ANSWER_BYTES_MAX, ServerAnswer, exchange};
 pub use disconnects::log_disconnect;
 pub use gate::Gate;
@@ -49,6 +49,7 @@ pub use remote::RemoteClient;
 pub use reply::{HttpError, Reply, RoutedReply};
 #[cfg(any(test, fuzzing))]
 pub use requests::hostile;
+pub use requests::is_from_nsqadmin;
 pub use room::{CommonRoom, PortRoom};
 pub use router::{Resolution, Router};
 pub use server::{Service, abandoned, serve, serve_tls};

@@ -79,6 +79,10 @@ pub fn run(configuration: Configuration, reread: Reread, log_filter: LogFilter) 
     for warning in &configuration.warnings {
         tracing::warn!("{warning}");
     }
+    if !configuration.unknown_variables.is_empty() {
+        let names = configuration.unknown_variables.join(", ");
+        tracing::info!(names, "these variables are no settings, and are ignored");
+    }
     stop_on_panic();
     allocator::disable_huge_pages();
     threads::check(args.worker_threads)?;
@@ -247,7 +251,8 @@ async fn serve(
     report_serving(args, &addresses)?;
 
     let ending = wait_for_end(&mut signals, &node, args).await;
-    stop_serving(&node, &config.drain, stop, servers, statsd, args).await;
+    let draining = drain_consumers(&config.drain, &mut signals);
+    stop_serving(&node, draining, stop, servers, statsd, args).await;
     stop_node(node, forwarding, args).await?;
     ending
 }
@@ -289,9 +294,17 @@ fn report_serving(args: &ServeArgs, addresses: &Addresses) -> anyhow::Result<()>
     Ok(())
 }
 
+async fn drain_consumers(drain: &nsquorum_frontend::Drain, signals: &mut Signals) {
+    tokio::select! {
+        biased;
+        () = drain.run() => {}
+        () = signals.received() => tracing::info!("a second signal: not waiting for consumers any more"),
+    }
+}
+
 async fn stop_serving(
     node: &Node,
-    drain: &nsquorum_frontend::Drain,
+    draining: impl Future<Output = ()>,
     stop: StopSource,
     mut servers: JoinSet<()>,
     statsd: Option<statsd::Statsd>,
@@ -300,7 +313,7 @@ async fn stop_serving(
     let stopping = async {
         // First, because a supervisor may kill the process while it waits for its clients.
         node.hand_over(!args.consumer_drain.is_zero()).await;
-        drain.run().await;
+        draining.await;
         stop.stop();
         while servers.join_next().await.is_some() {}
     };

@@ -17,19 +17,42 @@ use crate::{Call, GivenKeys, InvalidKeys, Limits};
 /// What a message takes in a call beside its keys, headers and body.
 const FRAME_BYTES: usize = 12;
 
+/// Tracing gives each try of a request new values.
+const TRACE_HEADERS: [&[u8]; 2] = [b"traceparent", b"tracestate"];
+
+fn hash<'a>(parts: impl Iterator<Item = &'a [u8]>) -> u128 {
+    let mut hasher = Sha256::new();
+    for part in parts {
+        hasher.update((part.len() as u64).to_be_bytes());
+        hasher.update(part);
+    }
+    (&hasher.finalize()[..]).get_u128()
+}
+
 impl Call {
-    /// The call that the header `Idempotency-Key` names. Middleware sets it on any request, so other bodies or keys
-    /// are another call.
-    pub fn of_idempotency_key(key: &[u8], given: &GivenKeys, bodies: &[Bytes]) -> Self {
-        let mut hasher = Sha256::new();
-        let keys = [&given.dedup, &given.order].map(|key| key.as_deref().unwrap_or_default());
-        for part in [key].into_iter().chain(keys).chain(bodies.iter().map(Bytes::as_ref)) {
-            hasher.update((part.len() as u64).to_be_bytes());
-            hasher.update(part);
-        }
+    /// A call with an id that its producer has chosen.
+    pub const fn new(id: u128, repeat_ms: u32) -> Self {
         Self {
-            id: (&hasher.finalize()[..]).get_u128(),
-            repeat_ms: 0,
+            id,
+            repeat_ms,
+            request_id: None,
+        }
+    }
+
+    /// The call that the header `Idempotency-Key` names. Middleware sets it on any request, so a request that differs
+    /// in its account, delay, keys, headers or bodies is another call.
+    pub fn of_idempotency_key(key: &[u8], account: &str, defer_ms: u32, given: &GivenKeys, bodies: &[Bytes]) -> Self {
+        let keys = [&given.dedup, &given.order].map(|key| key.as_deref().unwrap_or_default());
+        let id = hash([key].into_iter().chain(keys).chain(bodies.iter().map(Bytes::as_ref)));
+        let mut headers = Vec::from_iter(given.headers.pairs());
+        headers.retain(|(name, _)| !TRACE_HEADERS.contains(name));
+        headers.sort_unstable();
+        let headers = headers.iter().flat_map(|(name, value)| [*name, *value]);
+        let (id_bytes, delay_bytes) = (id.to_be_bytes(), defer_ms.to_be_bytes());
+        let parts = [&id_bytes[..], account.as_bytes(), &delay_bytes];
+        Self {
+            request_id: Some(hash(parts.into_iter().chain(headers))),
+            ..Self::new(id, 0)
         }
     }
 
@@ -115,7 +138,7 @@ impl CallBody {
             return Err(InvalidCall::BodyTooBig);
         }
         let given = GivenKeys {
-            call: Some(Call { id, repeat_ms }),
+            call: Some(Call::new(id, repeat_ms)),
             ..given_keys(&keys)?
         };
         Ok(Self { given, messages })
@@ -164,7 +187,7 @@ mod tests {
     #[test]
     fn each_message_has_its_own_keys_and_a_refusal_names_it() {
         let call = parse(encoded(&[("dedup_key=a%20b", "one"), ("", "two")])).unwrap();
-        assert_eq!(call.given.call, Some(Call { id: 7, repeat_ms: 250 }));
+        assert_eq!(call.given.call, Some(Call::new(7, 250)));
         assert_eq!(call.messages, [("one".into(), 1000), ("two".into(), 1000)]);
         let keys = [0, 1].map(|index| call.given.of_message(index).dedup.as_deref());
         assert_eq!(keys, [Some(&b"a b"[..]), None]);
@@ -197,14 +220,27 @@ mod tests {
     }
 
     #[test]
-    fn an_idempotency_key_with_other_bodies_is_another_call() {
-        let of = |key: &str, bodies: &[&'static str]| {
+    fn an_idempotency_key_names_one_request_whatever_its_trace_context() {
+        let of = |key: &str, account: &str, defer_ms: u32, query: &str, bodies: &[&'static str]| {
             let bodies: Vec<Bytes> = bodies.iter().copied().map(Bytes::from).collect();
-            Call::of_idempotency_key(key.as_bytes(), &GivenKeys::default(), &bodies).id
+            let given = match query {
+                "" => GivenKeys::default(),
+                query => GivenKeys::in_topic_argument(query.as_bytes()).unwrap(),
+            };
+            Call::of_idempotency_key(key.as_bytes(), account, defer_ms, &given, &bodies).request_id
         };
-        assert_eq!(of("k", &["ab"]), of("k", &["ab"]));
-        for other in [of("l", &["ab"]), of("k", &["ac"]), of("k", &["a", "b"])] {
-            assert_ne!(other, of("k", &["ab"]));
+        let first = of("k", "shop", 0, "header.a=1&header.b=2", &["ab"]);
+        let retry = of("k", "shop", 0, "header.b=2&header.traceparent=x&header.a=1", &["ab"]);
+        assert_eq!(retry, first);
+        for other in [
+            of("l", "shop", 0, "header.a=1&header.b=2", &["ab"]),
+            of("k", "bank", 0, "header.a=1&header.b=2", &["ab"]),
+            of("k", "shop", 1, "header.a=1&header.b=2", &["ab"]),
+            of("k", "shop", 0, "header.a=1&header.b=3", &["ab"]),
+            of("k", "shop", 0, "", &["ab"]),
+            of("k", "shop", 0, "header.a=1&header.b=2", &["a", "b"]),
+        ] {
+            assert_ne!(other, first);
         }
     }
 }

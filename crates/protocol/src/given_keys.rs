@@ -2,6 +2,8 @@
 
 use sha2::{Digest as _, Sha256};
 
+use std::net::IpAddr;
+
 use crate::headers::{Headers, InvalidHeaders};
 use crate::text::query::Query;
 
@@ -23,6 +25,8 @@ pub struct GivenKeys {
     pub call: Option<Call>,
     /// Where the messages of a call differ: the keys and headers of each, in place of those above.
     pub each: Box<[Self]>,
+    /// The producer's machine, where a consumer may hold the original of a duplicate. `None` for a node's own publish.
+    pub machine: Option<IpAddr>,
 }
 
 /// Names a call in all its tries.
@@ -32,6 +36,8 @@ pub struct Call {
     pub id: u128,
     /// 0 unless an earlier try may have stored. Then the time since the first such try.
     pub repeat_ms: u32,
+    /// Only for the header `Idempotency-Key`: the hash of the whole request. It replaces `id` from feature level 18 on.
+    pub request_id: Option<u128>,
 }
 
 /// Parameters from which no key can be taken for certain.

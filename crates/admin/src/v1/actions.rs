@@ -131,6 +131,7 @@ fn options_of(action: &Action, change: &Change, request: &Request) -> Result<Cha
             .map(str::parse)
             .transpose()?,
         from_nsq_route: false,
+        nsqadmin_nodes: 0,
         request: request.filter(|text| !text.is_empty()).map(id),
     })
 }

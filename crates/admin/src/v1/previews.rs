@@ -99,7 +99,13 @@ fn losses(action: &Action, effect: &Effect) -> String {
     [
         sentence(effect.dropped, "unfinished message", "drops", " before that place"),
         sentence(effect.single_replica_topics, "topic", "leaves", " on one disk"),
-        sentence(effect.given_up, "given-up message", "also deletes", ""),
+        match action.kind {
+            Kind::Redrive => effect
+                .left_by_redrive()
+                .map(|left| format!(" {left}"))
+                .unwrap_or_default(),
+            _ => sentence(effect.given_up, "given-up message", "also deletes", ""),
+        },
         sentence(
             effect.withdrawn,
             "cancelled or discarded message",
@@ -208,10 +214,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
             format!("Move {topic} to {to}"),
             format!("It is copied first, and then deleted on {node}."),
         ),
-        Kind::CreateChannel => (
-            format!("Create {both}"),
-            "It gets every further message, and keeps it until it is consumed.".to_owned(),
-        ),
+        Kind::CreateChannel => (format!("Create {both}"), of_new_channel(&topic, &channel, effect)),
         Kind::PauseChannel => (
             format!("Pause {both}"),
             "Nothing more is delivered. Consumers keep what they hold.".to_owned(),
@@ -250,6 +253,14 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
         Kind::ReleaseKey => of_release(action, effect),
         Kind::DrainNode | Kind::UndrainNode | Kind::RemoveNode => of_node(action.kind, &node, effect),
         Kind::AdoptHosts | Kind::ForgetHost => of_hosts(action, effect),
+    }
+}
+
+fn of_new_channel(topic: &str, channel: &str, effect: &Effect) -> String {
+    let words = "It gets every further message, and keeps it until it is consumed.";
+    match effect.missed_by_channel(topic, channel) {
+        Some(missed) => format!("{words} {missed}"),
+        None => words.to_owned(),
     }
 }
 

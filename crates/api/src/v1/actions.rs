@@ -119,7 +119,8 @@ pub struct Action {
     /// Lets a seek bring cancelled and discarded messages back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub with_withdrawn: bool,
-    /// Lets a redrive or a discard act only on the dead letters that a client has given up.
+    /// Lets a redrive or a discard act only on the dead letters that a client has given up. They may have been handled,
+    /// so a redrive without it leaves them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub given_up: bool,
     /// Lets adopted hosts resend what the other cluster has taken.
@@ -176,7 +177,7 @@ impl Action {
     /// What its preview warns of, whatever it changes.
     pub fn caution(&self) -> Option<&'static str> {
         (self.kind == ActionKind::Redrive && self.given_up)
-            .then_some("Some may have succeeded at their last attempt, and later messages may have overtaken them.")
+            .then_some("They may have been handled at their last attempt, and later messages may have overtaken them.")
     }
 
     /// An action without any field.

@@ -86,6 +86,7 @@ pub(crate) const fn outcome_of(ending: Ending) -> MessageOutcome {
     match ending {
         Ending::Consumed => MessageOutcome::Consumed,
         Ending::GivenUp => MessageOutcome::GivenUp,
+        Ending::ConsumedAsDead => MessageOutcome::ConsumedAsDead,
         Ending::Cancelled => MessageOutcome::Cancelled,
         Ending::Discarded => MessageOutcome::Discarded,
         Ending::SkippedBySeek => MessageOutcome::SkippedBySeek,

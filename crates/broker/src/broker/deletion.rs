@@ -7,11 +7,23 @@ use super::Broker;
 use super::leaders::ADMIN_TIMEOUT;
 use crate::administration::refusals::{no_topic, unavailable};
 
+fn skipped(topic: &TopicName, why: &'static str) -> Effect {
+    tracing::info!(%topic, why, "not deleted by this request, which nsqadmin sends to one node or to each");
+    metrics::counter!("nsquorum_actions_skipped_total", "why" => why).increment(1);
+    Effect {
+        skipped: true,
+        ..Effect::default()
+    }
+}
+
 impl Broker {
     /// Two steps: the topic's own log ends (so that its last number is known), then the metadata forgets it.
-    pub(super) async fn delete_topic(&self, topic: &TopicName, options: ChangeOptions) -> Result<Effect, Error> {
+    pub(super) async fn delete_topic(&self, topic: &TopicName, mut options: ChangeOptions) -> Result<Effect, Error> {
         // A tombstone may just have been set through another node. It must have its effect here before this goes on.
         self.cluster().catch_up().await?;
+        if options.nsqadmin_nodes > 0 {
+            options.nsqadmin_nodes = self.listed_node_count(topic).max(1);
+        }
         let ended = self.leaders().change_topic(topic, TopicChange::DeleteTopic, options);
         if options.dry_run {
             return ended.await;
@@ -24,19 +36,20 @@ impl Broker {
                 ..Effect::default()
             });
         }
-        if options.from_nsq_route
-            && let Some(why) = self.reason_to_skip_deletion(topic)
-        {
-            tracing::info!(%topic, why, "not deleted: nsqadmin means this node alone, or has asked another one first");
-            metrics::counter!("nsquorum_actions_skipped_total", "why" => why).increment(1);
-            return Ok(Effect {
-                skipped: true,
-                ..Effect::default()
-            });
+        let is_tombstoned = self
+            .cluster()
+            .tombstoned_nodes(topic)
+            .contains_key(&cluster.identity().node);
+        if options.from_nsq_route && is_tombstoned {
+            // The messages belong to all nodes, and consumers get them from the others meanwhile.
+            return Ok(skipped(topic, "tombstoned"));
         }
-        let group = self.cluster().group_of(topic).ok_or_else(no_topic)?;
+        let Some(group) = self.cluster().group_of(topic) else {
+            return (options.nsqadmin_nodes > 0)
+                .then(|| skipped(topic, "repeated"))
+                .ok_or_else(no_topic);
+        };
         let mut metadata = cluster.metadata();
-        self.inner.deletions.begin(group);
         let stopping = |_| unavailable("the node is stopping");
         let deletion = async {
             let mut gone =
@@ -55,40 +68,32 @@ impl Broker {
                 },
                 gone = &mut gone => return gone.map(drop).map_err(stopping).and_then(|()| by_metadata()),
             };
+            if effect.as_ref().is_some_and(|effect| effect.skipped) {
+                return Ok(skipped(topic, "one_node"));
+            }
             gone.await.map_err(stopping)?;
             effect.map_or_else(by_metadata, Ok)
         };
         let result = tokio::time::timeout(ADMIN_TIMEOUT, deletion).await;
         let result = result.unwrap_or_else(|_| Err(unavailable("timed out; it may still happen")));
-        match result {
-            Ok(_) => self.inner.routes.forget(topic, group),
-            Err(_) => self.inner.deletions.failed(group),
+        if result.as_ref().is_ok_and(|effect| !effect.skipped) {
+            self.inner.routes.forget(topic, group);
         }
         match result {
             // Somebody else is deleting it.
-            Err(error) if error.code == ErrorCode::TopicNotFound && options.from_nsq_route => Ok(Effect {
-                skipped: true,
-                ..Effect::default()
-            }),
+            Err(error) if error.code == ErrorCode::TopicNotFound && options.from_nsq_route => {
+                Ok(skipped(topic, "repeated"))
+            }
             result => result,
         }
     }
 
-    fn reason_to_skip_deletion(&self, topic: &TopicName) -> Option<&'static str> {
-        if self
-            .cluster()
-            .tombstoned_nodes(topic)
-            .contains_key(&self.inner.cluster.get()?.identity().node)
-        {
-            // The messages belong to all nodes, and consumers get them from the others meanwhile.
-            return Some("tombstoned");
-        }
-        let known_as = self.inner.routes.routed_group(topic);
-        let now = self.inner.config.environment.clock.now();
-        self.inner
-            .deletions
-            .take_repeated(topic, known_as, self.cluster().group_of(topic), now)
-            .then_some("repeated")
+    /// How many nodes a lookup here names for the topic. nsqadmin's Delete goes to each of them.
+    fn listed_node_count(&self, topic: &TopicName) -> u32 {
+        let tombstoned = self.cluster().tombstoned_nodes(topic);
+        let mut others = self.cluster().other_replicas(topic);
+        others.retain(|other| !tombstoned.contains_key(&other.node));
+        u32::try_from(others.len() + 1).unwrap_or(u32::MAX)
     }
 
     /// Deletes a topic, also one that has no leader. The number of its last message is unknown then, so the next topic

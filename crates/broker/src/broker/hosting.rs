@@ -82,8 +82,6 @@ impl TopicHost for Broker {
         if let Some(peers) = self.inner.peers.get() {
             peers.remove(group);
         }
-        let now = self.inner.config.environment.clock.now();
-        self.inner.deletions.deleted(name, group, now);
         self.inner.routes.forget(name, group);
     }
 }

@@ -43,7 +43,6 @@ use nsquorum_topic::NewMessage;
 use parking_lot::RwLock;
 use tokio::sync::{Semaphore, oneshot};
 
-use crate::administration::repeated_actions::TopicDeletions;
 use crate::consuming::lockout::LastLockout;
 use crate::discovery::known_channels::ChannelSource;
 use crate::forwarding_state::forward_requests::Forwarding;
@@ -139,7 +138,6 @@ struct Inner {
     windows: WindowBudget,
     peers: OnceLock<Arc<Peers>>,
     new_groups: RwLock<NewGroups>,
-    deletions: TopicDeletions,
     subscriptions: AtomicU64,
     publishers: AtomicU64,
     figures: FigureBoard,
@@ -158,6 +156,8 @@ pub struct Broker {
     client: Option<IpAddr>,
     /// The account whose rights limit what this handle creates by first use.
     account: Option<Arc<Account>>,
+    /// Where the client runs that publishes through this handle.
+    machine: Option<IpAddr>,
 }
 
 impl Broker {
@@ -187,7 +187,6 @@ impl Broker {
             routes,
             peers: OnceLock::new(),
             new_groups: RwLock::default(),
-            deletions: TopicDeletions::default(),
             subscriptions: AtomicU64::new(1),
             publishers: AtomicU64::new(1),
             figures: FigureBoard::default(),
@@ -201,6 +200,7 @@ impl Broker {
             inner: Arc::new(inner),
             client: None,
             account: None,
+            machine: None,
         }
     }
 
@@ -211,12 +211,18 @@ impl Broker {
             inner: Arc::clone(&self.inner),
             client: Some(address),
             account: None,
+            machine: self.machine,
         }
     }
 
     /// The same handle, which creates by first use only what this account may.
     pub fn for_account(self, account: Option<Arc<Account>>) -> Self {
         Self { account, ..self }
+    }
+
+    /// The same handle, whose duplicates are answered only when no consumer on this machine holds their originals.
+    pub fn on_machine(self, machine: Option<IpAddr>) -> Self {
+        Self { machine, ..self }
     }
 
     /// Gives the broker its cluster; the topics that arrive before wait.
@@ -309,7 +315,10 @@ impl Broker {
         Publish {
             messages,
             only: None,
-            given,
+            given: GivenKeys {
+                machine: self.machine,
+                ..given
+            },
             forwarding: self.forwards().then_some(Forwarding::Outbound),
             answer: answer.into(),
             connection_place: publisher.map(|publisher| publisher.next_place(bytes, self.environment().clock.now())),

@@ -137,7 +137,7 @@ fn no_leader() -> Error {
 }
 
 impl Broker {
-    /// Messages of a channel with `http_receive=on`; none if `cancelled` resolves first. Creates nothing.
+    /// Messages of a channel; none if `cancelled` resolves first. Creates nothing.
     pub async fn receive(
         &self,
         topic: &TopicName,

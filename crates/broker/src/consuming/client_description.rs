@@ -27,6 +27,8 @@ pub struct ClientDescription {
     pub is_poll: bool,
     /// Whether its account lacks the right to create its channel. The channel may go at any time, so the leader asks.
     pub may_not_create: bool,
+    /// The address that stands for its machine, if that is known.
+    pub machine: Option<IpAddr>,
 }
 
 /// The bytes of a `client_id` that a leader gets, and a dead letter keeps.
@@ -45,6 +47,7 @@ impl ClientDescription {
             sample_rate: self.sample_rate,
             is_poll: self.is_poll,
             may_not_create: self.may_not_create,
+            machine: self.machine,
             ..Self::default()
         }
     }

@@ -134,6 +134,27 @@ impl ArrivingBodies {
         Some((self.last_number, gives_way))
     }
 
+    /// The largest body may always grow, or bodies that have used up the room would wait for each other.
+    fn grow(&mut self, number: u64, more: usize, bytes_max: usize) -> bool {
+        let largest = self
+            .bodies
+            .iter()
+            .max_by_key(|(_, body)| body.bytes)
+            .map(|(number, _)| *number);
+        let Some(body) = self.bodies.get_mut(&number) else {
+            // It has given way, and learns that when it reads on.
+            return true;
+        };
+        let own = self.of_clients.entry(body.client).or_default();
+        let fits = *own + more <= bytes_max.saturating_sub(self.bytes) || largest == Some(number);
+        if fits {
+            *own += more;
+            body.bytes += more;
+            self.bytes += more;
+        }
+        fits
+    }
+
     /// Nothing if the body has given way.
     fn give_back(&mut self, number: u64) {
         let Some(ArrivingBody { client, bytes, .. }) = self.bodies.remove(&number) else {
@@ -236,7 +257,7 @@ impl Admission {
 
     fn try_begin(&self, client: u128, bytes: usize) -> Option<ArrivingPlace> {
         let taken = self.0.arriving.lock().take(client, bytes, self.0.bytes_max / 2);
-        taken.map(|taken| self.place(taken))
+        taken.map(|taken| self.place(client, taken))
     }
 
     /// The same, in place of bodies that arrive slowly.
@@ -253,12 +274,13 @@ impl Admission {
             }
         };
         drop(arriving);
-        Some(self.place(taken))
+        Some(self.place(client, taken))
     }
 
-    fn place(&self, (number, gives_way): TakenPlace) -> ArrivingPlace {
+    fn place(&self, client: u128, (number, gives_way): TakenPlace) -> ArrivingPlace {
         ArrivingPlace {
             shared: Arc::clone(&self.0),
+            client,
             number,
             gives_way,
         }
@@ -374,6 +396,32 @@ impl Arriving {
         }
     }
 
+    /// Takes more room for a body without a length. Waits until the bodies of other clients allow it.
+    pub async fn grow_to(&mut self, bytes: usize) {
+        let admission = Admission(Arc::clone(&self.place.shared));
+        let (shared, more) = (&admission.0, bytes.saturating_sub(self.admitted.bytes));
+        let try_grow = || {
+            shared
+                .arriving
+                .lock()
+                .grow(self.place.number, more, shared.bytes_max / 2)
+                .then_some(())
+        };
+        // It does not wait for its client meanwhile.
+        self.place.set_due(None);
+        while tokio::time::timeout(LOOK_EVERY, admission.when_free(try_grow))
+            .await
+            .is_err()
+        {
+            shared
+                .arriving
+                .lock()
+                .displace_for(self.place.client, shared.environment.clock.now());
+        }
+        self.admitted.correct(bytes);
+        self.place.set_due(Some(shared.environment.clock.now() + PROGRESS_TIME));
+    }
+
     /// Returns when the body has to give way: it arrives slowly, and others wait. Must not be called again then.
     pub async fn displaced(&mut self) {
         // Nothing is ever sent.
@@ -401,6 +449,7 @@ impl Arriving {
 #[derive(Debug)]
 struct ArrivingPlace {
     shared: Arc<Shared>,
+    client: u128,
     number: u64,
     gives_way: oneshot::Receiver<Infallible>,
 }
@@ -484,6 +533,19 @@ mod tests {
 
     fn arriving(admission: &Admission, client: u128, bytes: usize) -> Option<Arriving> {
         at_once(admission.admit_arriving(client, bytes))
+    }
+
+    #[tokio::test]
+    async fn bodies_without_a_length_grow_within_the_bound_and_the_largest_always_does() {
+        let admission = admission(2000);
+        let mut bodies = [1, 2].map(|client| arriving(&admission, client, 100).expect("room"));
+        assert!(at_once(bodies[0].grow_to(400)).is_some());
+        assert!(at_once(bodies[0].grow_to(1600)).is_some());
+        assert!(at_once(bodies[1].grow_to(200)).is_none());
+        let [first, mut second] = bodies;
+        drop(first);
+        assert!(at_once(second.grow_to(200)).is_some());
+        assert_eq!(admission.used_bytes(), 200);
     }
 
     #[tokio::test]

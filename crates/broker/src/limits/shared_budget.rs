@@ -13,7 +13,7 @@ const BLOCKED_BYTES_MAX: u64 = 64 << 20;
 const BLOCKED_BYTES_GUARANTEED: u64 = 256 << 10;
 
 /// So many ids of calls a topic may remember in any case.
-const CALLS_GUARANTEED: u64 = 256;
+pub(crate) const CALLS_GUARANTEED: u64 = 256;
 
 /// A clone refers to the same budget.
 #[derive(Clone, Debug)]

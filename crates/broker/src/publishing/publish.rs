@@ -94,9 +94,9 @@ pub enum PublishError {
     /// The delay is beyond the topic's `max_defer`; nothing was stored.
     #[error("the delay is longer than the topic's max_defer")]
     DeferTooLong,
-    /// A deferred duplicate of the message with this id, which a consumer may hold. Some frameworks retry so, and then
-    /// finish the original. Nothing was stored.
-    #[error("a deferred duplicate of message {0}, which a consumer may hold; retry with REQ")]
+    /// A duplicate of the message with this id, which a consumer may hold. Some consumers retry so, and then finish the
+    /// original. The duplicate was not stored.
+    #[error("a duplicate of message {0}, which a consumer may hold; retry with REQ")]
     DuplicateInFlight(Id),
     /// An earlier try of the call may be stored, and the topic has forgotten the ids of that time. This one has stored
     /// nothing.

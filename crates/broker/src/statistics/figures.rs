@@ -112,7 +112,7 @@ pub struct ChannelFigures {
     pub patience_seconds: u64,
     /// Whether it has a retry schedule.
     pub has_schedule: bool,
-    /// With `http_receive` and `max_attempts`: how long a message that always fails lives.
+    /// With workers over HTTP and `max_attempts`: how long a message that always fails lives.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempts_seconds: Option<u64>,
     /// Whether messages wait because of `rate` or `max_in_flight`.
@@ -163,7 +163,7 @@ pub struct TopicFigures {
     pub has_dedup_key: bool,
     /// Messages ever published.
     pub published: u64,
-    /// Messages that no channel has yet.
+    /// Messages that no lasting channel has yet.
     pub held: u64,
     /// The first of them.
     pub oldest: Oldest,
@@ -173,8 +173,6 @@ pub struct TopicFigures {
     pub bytes: u64,
     /// Its `max_bytes`, with which `bytes` is what counts for that.
     pub max_bytes: Option<u64>,
-    /// Whether a deferred message is due after its dedup key expires.
-    pub outlives_key: bool,
     /// Its entries.
     pub entries: u64,
     /// With a key rule: messages that were not stored again, in this term.
@@ -186,8 +184,6 @@ pub struct TopicFigures {
     /// Its dedup rule or order rule, if that looks like two rules without a comma between them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub joined_key_rule: Option<String>,
-    /// The last deferred duplicate of a message in flight, in this term.
-    pub dropped_retry: Option<Incident>,
     /// `None` if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_faults: Option<KeyFaultFigures>,

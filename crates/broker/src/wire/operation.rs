@@ -85,7 +85,8 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
         Operation::Change(change, options) => Asked::Change(messages::Change {
             request: options.request,
             dry_run: options.dry_run,
-            from_nsq_route: options.from_nsq_route,
+            from_nsqadmin: options.nsqadmin_nodes > 0,
+            nsqadmin_nodes: options.nsqadmin_nodes,
             as_of: options.as_of.map(bound_to_wire),
             channel: change.channel().map(ToString::to_string),
             forces_release: matches!(change, TopicChange::ReleaseKey { force: true, .. }),
@@ -273,7 +274,8 @@ pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, Wire
     let options = ChangeOptions {
         dry_run: wire.dry_run,
         as_of: wire.as_of.map(bound_from_wire),
-        from_nsq_route: wire.from_nsq_route,
+        from_nsq_route: wire.from_nsqadmin,
+        nsqadmin_nodes: wire.nsqadmin_nodes.max(wire.from_nsqadmin.into()),
         request: wire.request,
     };
     Ok(Operation::Change(change, options))

@@ -1,5 +1,6 @@
 //! What frames of both directions consist of.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -140,6 +141,10 @@ pub(super) fn nearness_from_wire(nearness: i32) -> Result<Option<Nearness>, Wire
     })
 }
 
+pub(super) fn machine_to_wire(machine: Option<IpAddr>) -> String {
+    machine.map(|address| address.to_string()).unwrap_or_default()
+}
+
 pub(super) fn client_to_wire(client: &ClientDescription) -> messages::Client {
     messages::Client {
         client_id: client.client_id.clone(),
@@ -152,6 +157,7 @@ pub(super) fn client_to_wire(client: &ClientDescription) -> messages::Client {
         topology_region: client.topology_region.clone(),
         is_poll: client.is_poll,
         may_not_create: client.may_not_create,
+        machine: machine_to_wire(client.machine),
     }
 }
 
@@ -168,6 +174,7 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
         topology_region: client.topology_region,
         is_poll: client.is_poll,
         may_not_create: client.may_not_create,
+        machine: client.machine.parse().ok(),
     }))
 }
 

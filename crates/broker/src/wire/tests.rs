@@ -61,6 +61,7 @@ fn client() -> Arc<ClientDescription> {
         topology_region: "r".into(),
         is_poll: true,
         may_not_create: true,
+        machine: "::1".parse().ok(),
     })
 }
 
@@ -252,7 +253,13 @@ fn operations() -> Vec<Operation> {
     ];
     let others = paths.map(|path| operation_text::parse(&format!("{path}&topic=t")).unwrap());
     of_nsqd
-        .map(|change| Operation::Change(change, nsquorum_api::ChangeOptions::OF_NSQD))
+        .map(|change| {
+            let options = nsquorum_api::ChangeOptions {
+                nsqadmin_nodes: 3,
+                ..nsquorum_api::ChangeOptions::OF_NSQD
+            };
+            Operation::Change(change, options)
+        })
         .chain(others)
         .collect()
 }

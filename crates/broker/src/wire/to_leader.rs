@@ -18,8 +18,9 @@ use super::operation::{
     trace_from_wire,
 };
 use super::parts::{
-    channel_name, event_from_wire, event_to_wire, mark_from_wire, mark_to_wire, newest_from_wire, newest_to_wire,
-    options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire, witness_from_wire, witness_to_wire,
+    channel_name, event_from_wire, event_to_wire, machine_to_wire, mark_from_wire, mark_to_wire, newest_from_wire,
+    newest_to_wire, options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire, witness_from_wire,
+    witness_to_wire,
 };
 use super::{Asked, Claim, Framed, OverduePublish, PublishFrame, Question, Subscriber, ToLeader, WireError};
 use crate::administration::operation::{Consumption, Operation};
@@ -145,7 +146,9 @@ fn publish_to_wire(publish: &PublishFrame) -> messages::Publish {
             id_high: (call.id >> 64) as u64,
             id_low: call.id as u64,
             repeat_ms: call.repeat_ms,
+            request_id: call.request_id.iter().flat_map(|id| id.to_be_bytes()).collect(),
         }),
+        machine: machine_to_wire(publish.given.machine),
         each: publish.given.each.iter().map(given_to_wire).collect(),
         forwarded: publish.forwarded.as_deref().map(forwarded_to_wire),
     }
@@ -238,7 +241,9 @@ fn publish_from_wire(publish: messages::Publish, bodies: &mut Bytes) -> Result<P
             call: publish.call.map(|call| Call {
                 id: u128::from(call.id_high) << 64 | u128::from(call.id_low),
                 repeat_ms: call.repeat_ms,
+                request_id: call.request_id[..].try_into().ok().map(u128::from_be_bytes),
             }),
+            machine: publish.machine.parse().ok(),
             each: each.collect(),
             ..given_from_wire(publish.dedup_key, publish.order_key, publish.headers)
         },

@@ -22,9 +22,16 @@ const PARKED_SHOWN: u64 = 5;
 const AUDIT_RECORDS_SHOWN: u64 = 5;
 
 fn redrive_all(context: &Context<'_>, channel: &Channel) -> Option<Line> {
-    let dead = number(channel.dead.filter(|dead| *dead > 0)?);
-    let fields = [("topic", channel.topic.as_str()), ("channel", &channel.channel)];
-    Some(context.action(&format!("Redrive all {dead}…"), Kind::Redrive, &fields))
+    let given_up = channel.given_up.unwrap_or_default();
+    let failed = channel.dead?.saturating_sub(given_up);
+    let mut fields = vec![("topic", channel.topic.as_str()), ("channel", &channel.channel)];
+    let all = if given_up == 0 { "all " } else { "" };
+    let label = format!("Redrive {all}{}…", number(failed));
+    let of_failed = (failed > 0).then(|| context.action(&label, Kind::Redrive, &fields));
+    fields.push(("given_up", "true"));
+    let label = format!("Redrive {} given up…", number(given_up));
+    let of_given_up = (given_up > 0).then(|| context.action(&label, Kind::Redrive, &fields));
+    Some(of_failed.unwrap_or_default() + of_given_up)
 }
 
 /// Those of the channels that have dead letters.

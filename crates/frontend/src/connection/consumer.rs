@@ -311,7 +311,7 @@ impl Consumer {
         }
         let position = output.end_position();
         let timestamp_ns = i64::try_from(delivery.published_at.get()).unwrap_or(i64::MAX);
-        let (attempts, id) = (delivery.shown_attempts().get(), self.id_of(seq));
+        let (attempts, id) = (self.leases.shown_attempts(&delivery).get(), self.id_of(seq));
         output.append(|tail| frame::message_head(tail, timestamp_ns, attempts, id, delivery.body.len()));
         output.append_body(&delivery.body);
         let delivery = Delivery {

@@ -528,6 +528,7 @@ impl Machine {
         let settings = self.delivering.unwrap_or(self.settings);
         let max_msg_timeout = Duration::from_millis(self.config.limits.max_msg_timeout_ms);
         let leases = LeaseTable::new(Duration::from_millis(settings.msg_timeout_ms), max_msg_timeout);
+        let leases = leases.for_client(&self.record.client().user_agent);
         Consumer::new(topic, channel, settings.sample_rate, leases)
     }
 

@@ -1,9 +1,10 @@
 //! Bodies of requests. They count against the node's bound for publishes before they have arrived.
+//! A body without a length takes its room as it arrives, each time twice as much.
 
 use bytes::Bytes;
 use hyper::body::Body as _;
 use nsquorum_broker::Arriving;
-use nsquorum_http::{BodyError, ClientMachine, Request, read_body, read_body_with};
+use nsquorum_http::{BodyError, BodyReader, ClientMachine, Request};
 
 use super::HttpFrontend;
 
@@ -29,21 +30,29 @@ impl HttpFrontend {
 
     async fn arrived_body(&self, request: &mut Request, bytes_max: usize) -> Result<ArrivedBody, BodyError> {
         let announced = request.body().size_hint().exact();
-        let expected = announced.map_or(bytes_max, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
-        if expected <= BODY_BYTES_FREE || expected > bytes_max {
-            let bytes = read_body(request, bytes_max).await?;
+        let announced = announced.map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        let mut reader = BodyReader::new(bytes_max);
+        let needs_room = announced.is_some_and(|bytes| bytes > BODY_BYTES_FREE && bytes <= bytes_max);
+        if !needs_room && reader.read(request, BODY_BYTES_FREE, |_| {}).await? {
+            let bytes = reader.into_bytes();
             return Ok(ArrivedBody { bytes, room: None });
         }
+        let next_room = |reader: &BodyReader| announced.unwrap_or(bytes_max.min(2 * reader.bytes()));
         let client = request.extensions().get().copied().map_or(0, ClientMachine::number);
-        let mut room = self.broker.admission().admit_arriving(client, expected).await;
-        let bytes = tokio::select! {
-            biased;
-            bytes = read_body_with(request, bytes_max, room.progress()) => bytes?,
-            () = room.displaced() => return Err(BodyError::Broken),
-        };
-        Ok(ArrivedBody {
-            bytes,
-            room: Some(room),
-        })
+        let mut room = self.broker.admission().admit_arriving(client, next_room(&reader)).await;
+        loop {
+            let has_ended = tokio::select! {
+                biased;
+                has_ended = reader.read(request, room.bytes(), room.progress()) => has_ended?,
+                () = room.displaced() => return Err(BodyError::Broken),
+            };
+            if has_ended {
+                return Ok(ArrivedBody {
+                    bytes: reader.into_bytes(),
+                    room: Some(room),
+                });
+            }
+            room.grow_to(next_room(&reader)).await;
+        }
     }
 }

@@ -139,17 +139,6 @@ impl HttpFrontend {
         }
     }
 
-    /// A forwarding node refuses delays that its cluster may allow, and says so.
-    pub(super) fn explain_at_host(&self, error: HttpError) -> HttpResult {
-        if !self.broker.forwards() || error.code != "INVALID_DEFER" {
-            return Err(error);
-        }
-        let detail =
-            "a forwarding node takes delays up to its own --max-req-timeout, whatever the topic's max_defer is";
-        let body = serde_json::json!({"message": error.code, "detail": detail});
-        Ok(Reply::Refusal(error.status, body.to_string().into_bytes()))
-    }
-
     /// Takes the messages out of the request that this node's limits refuse.
     async fn take_beyond_limits(
         &self,

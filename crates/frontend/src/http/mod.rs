@@ -4,6 +4,7 @@ mod bodies;
 mod clients;
 mod configuration;
 mod debugging;
+mod delays;
 mod forward;
 mod go_format;
 mod info;
@@ -157,7 +158,11 @@ impl HttpFrontend {
     /// The broker for whoever sends the request, with its allowance of new topics and its right to them.
     fn broker_for(&self, request: &Request) -> Broker {
         let account = self.config.access.limiting_account(request);
-        self.broker.for_client(address_of(request)).for_account(account)
+        let machine = self.config.access.machine_of(&client_of(request));
+        self.broker
+            .for_client(address_of(request))
+            .for_account(account)
+            .on_machine(machine)
     }
 
     /// Of an HTTP client only the address is known.
@@ -171,6 +176,7 @@ impl HttpFrontend {
             user_agent: user_agent.to_owned(),
             remote_address: SocketAddr::new(address, 0).to_string(),
             connected_at: self.broker.environment().clock.wall(),
+            machine: self.config.access.machine_of(&client_of(request)),
             ..ClientDescription::default()
         }
     }
@@ -199,8 +205,7 @@ impl HttpFrontend {
             Endpoint::Pub => self
                 .publish_one(request)
                 .await
-                .inspect_err(|error| self.note_malformed(request, error))
-                .or_else(|error| self.explain_at_host(error)),
+                .inspect_err(|error| self.note_malformed(request, error)),
             Endpoint::Mpub => self
                 .publish_many(request)
                 .await
@@ -208,8 +213,7 @@ impl HttpFrontend {
             Endpoint::Publish => self
                 .publish_call(request)
                 .await
-                .inspect_err(|error| self.note_malformed(request, error))
-                .or_else(|error| self.explain_at_host(error)),
+                .inspect_err(|error| self.note_malformed(request, error)),
             Endpoint::Forward => Box::pin(self.accept_forwarded(request)).await,
             Endpoint::HostReport => Box::pin(self.take_host_report(request)).await,
             Endpoint::OperatorPub => Box::pin(self.publish_as_operator(request)).await,

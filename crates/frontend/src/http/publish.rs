@@ -17,7 +17,7 @@ use nsquorum_broker::{
     publish_bytes,
 };
 use nsquorum_environment::run_long;
-use nsquorum_http::{AuditEntry, BodyError, HttpError, Query, Reply, Request, StatusCode, abandoned};
+use nsquorum_http::{AuditEntry, BodyError, HttpError, Reply, Request, StatusCode, abandoned, account_of};
 use nsquorum_protocol::{
     Call, ChannelName, GivenKeys, Headers, InvalidKeys, MpubBodyError, TopicName, mpub_binary, mpub_count, mpub_text,
 };
@@ -29,8 +29,8 @@ use super::{HttpFrontend, HttpResult, query, refusal};
 /// Hashing more takes about a millisecond.
 const HASHED_AT_ONCE_BYTES_MAX: usize = 256 << 10;
 
-fn undelayed(bodies: Vec<Bytes>) -> Vec<(Bytes, u32)> {
-    bodies.into_iter().map(|body| (body, 0)).collect()
+fn delayed(bodies: Vec<Bytes>, defer_ms: u32) -> Vec<(Bytes, u32)> {
+    bodies.into_iter().map(|body| (body, defer_ms)).collect()
 }
 
 impl HttpFrontend {
@@ -47,20 +47,19 @@ impl HttpFrontend {
             (Ok(keys), Some(header)) => keys.with_idempotency_key(header.as_bytes()),
             (Err(why), _) => return Ok(self.refuse_keys(request, why)),
         };
-        let defer_ms = match self.defer_argument(&arguments, &topic).await {
+        let defer_ms = match self.defer_argument(&arguments, &topic).await? {
             Ok(defer_ms) => defer_ms,
-            Err(error) if error.status.is_server_error() => return Err(error),
-            Err(error) => {
+            Err(why) => {
                 // nsqd creates the topic before it looks at the delay.
                 self.create(request, &topic).await?;
-                return Err(error);
+                return Ok(self.refuse_delay(request, &why));
             }
         };
         let admitted = self
             .admit(room, publish_bytes(bytes.len() + keys.headers.bytes_for(1), 1))
             .await;
         let mut headers = confirmation_of(&keys.headers);
-        keys.call = self.call_of(request, &keys, std::slice::from_ref(&bytes));
+        keys.call = self.call_of(request, defer_ms, &keys, std::slice::from_ref(&bytes));
         let published = self
             .publish(request, (&topic, None, keys), vec![(bytes, defer_ms)], admitted)
             .await;
@@ -80,12 +79,15 @@ impl HttpFrontend {
     }
 
     /// The call that the header `Idempotency-Key` names.
-    fn call_of(&self, request: &Request, keys: &GivenKeys, bodies: &[Bytes]) -> Option<Call> {
+    fn call_of(&self, request: &Request, defer_ms: u32, keys: &GivenKeys, bodies: &[Bytes]) -> Option<Call> {
         let key = GivenKeys::default()
             .with_idempotency_key(request.headers().get(IDEMPOTENCY_KEY_HEADER)?.as_bytes())
             .idempotency_key?;
         let is_long = bodies.iter().map(Bytes::len).sum::<usize>() > HASHED_AT_ONCE_BYTES_MAX;
-        Some(run_long(is_long, || Call::of_idempotency_key(&key, keys, bodies)))
+        let account = account_of(request).map_or("", |account| &account.name);
+        Some(run_long(is_long, || {
+            Call::of_idempotency_key(&key, account, defer_ms, keys, bodies)
+        }))
     }
 
     pub(super) async fn one_body(&self, request: &mut Request) -> Result<ArrivedBody, HttpError> {
@@ -116,6 +118,10 @@ impl HttpFrontend {
             Ok(keys) => keys,
             Err(why) => return Ok(self.refuse_keys(request, why)),
         };
+        let defer_ms = match self.defer_argument(&arguments, &topic).await? {
+            Ok(defer_ms) => defer_ms,
+            Err(why) => return Ok(self.refuse_delay(request, &why)),
+        };
         let is_binary = arguments.boolean("binary") == Some(true);
         if !is_binary && let Some(coding) = compression_of(request, &body.bytes) {
             let why = format!("the body is compressed with {coding}, so it has no lines: send it uncompressed");
@@ -135,9 +141,9 @@ impl HttpFrontend {
             return Ok(Reply::Text("OK".to_owned()));
         }
         let mut headers = confirmation_of(&keys.headers);
-        keys.call = self.call_of(request, &keys, &bodies);
+        keys.call = self.call_of(request, defer_ms, &keys, &bodies);
         let published = self
-            .publish(request, (&topic, None, keys), undelayed(bodies), admitted)
+            .publish(request, (&topic, None, keys), delayed(bodies, defer_ms), admitted)
             .await;
         let receipt = match published {
             Ok(receipt) => receipt,
@@ -183,7 +189,7 @@ impl HttpFrontend {
             ..Effect::default()
         });
         let target = (&topic, Some(channel), GivenKeys::default());
-        let published = self.publish(request, target, undelayed(bodies), admitted).await;
+        let published = self.publish(request, target, delayed(bodies, 0), admitted).await;
         published.map_or_else(publish_error, |_| Ok(Reply::Text("OK".to_owned())))
     }
 
@@ -223,7 +229,7 @@ impl HttpFrontend {
         }
     }
 
-    /// Tells operators of a publish that was refused for its name, size or delay.
+    /// Tells operators of a publish that was refused for its name or size.
     pub(super) fn note_malformed(&self, request: &Request, error: &HttpError) {
         if matches!(error.status, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) {
             self.note_refusal(request, error);
@@ -246,27 +252,6 @@ impl HttpFrontend {
             .outages()
             .refusals()
             .note(topic.as_ref(), cause, &self.client_of(request), now);
-    }
-
-    async fn defer_argument(&self, arguments: &Query, topic: &TopicName) -> Result<u32, HttpError> {
-        let Some(text) = arguments.get("defer") else {
-            return Ok(0);
-        };
-        let parsed = std::str::from_utf8(text).ok().and_then(|text| text.parse::<i64>().ok());
-        let invalid = HttpError::bad_request("INVALID_DEFER");
-        let delay_ms = parsed.and_then(|ms| u32::try_from(ms).ok()).ok_or(invalid)?;
-        self.check_delay(delay_ms, topic).await.map(|()| delay_ms)
-    }
-
-    pub(super) async fn check_delay(&self, delay_ms: u32, topic: &TopicName) -> Result<(), HttpError> {
-        if u64::from(delay_ms) > self.config.limits.max_req_timeout_ms {
-            let max = Box::pin(self.broker.leaders().max_defer(topic))
-                .await
-                .map_err(|_| HttpError::unavailable("TIMED_OUT"))?;
-            max.filter(|max| u128::from(delay_ms) <= max.as_millis())
-                .ok_or(HttpError::bad_request("INVALID_DEFER"))?;
-        }
-        Ok(())
     }
 
     /// Each body comes with its delay in milliseconds.
@@ -354,8 +339,7 @@ impl HttpFrontend {
                     let entry = AuditEntry::of(request, Need::Create(Target::new(topic.as_str(), None)));
                     Box::pin(self.config.access.note_refusal(entry, &missing)).await;
                 }
-                // A delay is noted by its status.
-                if error.is_refusal() && error != PublishError::DeferTooLong {
+                if error.is_refusal() {
                     self.note_refusal(request, &error);
                 }
                 tokio::time::sleep(self.broker.outages().failed(topic, &error, clock.now())).await;
@@ -388,7 +372,7 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
         PublishError::ChannelNotFound => return Err(HttpError::not_found("CHANNEL_NOT_FOUND")),
         PublishError::TopicNotFound => return Err(HttpError::not_found("TOPIC_NOT_FOUND")),
         PublishError::TopicFull => return refused(ErrorCode::TopicFull),
-        PublishError::DeferTooLong => return Err(HttpError::bad_request("INVALID_DEFER")),
+        PublishError::DeferTooLong => return refused(ErrorCode::InvalidDefer),
         PublishError::InBatch(_) => return Err(HttpError::internal("INTERNAL_ERROR")),
         PublishError::RunBusy => return refused(ErrorCode::Unavailable),
         PublishError::TooManyTopics => "TOO_MANY_TOPICS",

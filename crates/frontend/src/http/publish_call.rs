@@ -4,7 +4,7 @@ use nsquorum_admin::topic_argument;
 use nsquorum_api::{ErrorCode, Id};
 use nsquorum_broker::{MANY_MESSAGES, Receipt, publish_bytes};
 use nsquorum_environment::run_long;
-use nsquorum_http::{BodyError, HttpError, Reply, Request, StatusCode};
+use nsquorum_http::{BodyError, HttpError, Reply, Request};
 use nsquorum_protocol::{Call, CallBody, GivenKeys, Headers, InvalidCall, InvalidKeys};
 use serde::Serialize;
 
@@ -74,13 +74,8 @@ impl HttpFrontend {
         given.call = given.call.map(|call| self.with_true_age(call));
         let delays = messages.iter().map(|(_, defer_ms)| *defer_ms);
         let (delay_ms, place) = delays.zip(1_usize..).max().unwrap_or_default();
-        if let Err(error) = self.check_delay(delay_ms, &topic).await {
-            let why = format!("the delay is longer than the topic allows (message {place} of the batch)");
-            return if error.status == StatusCode::BAD_REQUEST {
-                Ok(refusal(&ErrorCode::InvalidDefer.because(why)))
-            } else {
-                Err(error)
-            };
+        if let Err(why) = self.check_delay(delay_ms, &topic).await? {
+            return Ok(self.refuse_delay(request, &format!("{why} (message {place} of the batch)")));
         }
         let (id, duplicates) = match self.publish(request, (&topic, None, given), messages, admitted).await {
             Ok(Receipt::Checked { id, duplicates }) => (Some(id), Some(duplicates)),

@@ -242,7 +242,7 @@ impl HttpFrontend {
         let (group, token) = receipts.read(&item.receipt).ok_or_else(unread)?;
         let limits = &self.config.limits;
         let reason = item.reason.as_deref().and_then(short_text);
-        let delay_max = Duration::from_millis(limits.max_req_timeout_ms);
+        let delay_max = self.config.delay_max;
         let mut time = None;
         let step = match (item.action, duration("delay", item.delay)?, lease(item.lease)?, &reason) {
             (SettleAction::Finish, None, None, None) => LeaseStep::End(LeaseOutcome::Finished),

@@ -64,6 +64,8 @@ async fn refusals_have_nsqds_codes_in_nsqds_order() {
         ("POST", "/pub?topic=t$", b"x", 400, "INVALID_TOPIC"),
         ("POST", "/pub?topic=%zz", b"x", 400, "INVALID_REQUEST"),
         ("POST", "/pub?topic=t&defer=x", b"x", 400, "INVALID_DEFER"),
+        ("POST", "/pub?topic=t&delay=5", b"x", 400, "INVALID_DEFER"),
+        ("POST", "/mpub?topic=t&defer=x", b"x", 400, "INVALID_DEFER"),
         ("POST", "/pub?topic=t&defer=-1", b"x", 400, "INVALID_DEFER"),
         ("POST", "/pub?topic=t&defer=3600001", b"x", 400, "INVALID_DEFER"),
         ("POST", "/mpub", b"x", 400, "MISSING_ARG_TOPIC"),
@@ -113,10 +115,12 @@ async fn refusals_have_nsqds_codes_in_nsqds_order() {
     ];
     for (method, path, body, status, code) in table {
         let answer = request(&node, method, path, body).await;
-        assert_eq!(
-            (answer.status, &*answer.body),
-            (*status, &*format!("{{\"message\":\"{code}\"}}")),
-            "{path}"
+        let end = if *code == "INVALID_DEFER" { ",\"detail\":" } else { "}" };
+        assert_eq!(answer.status, *status, "{path}");
+        assert!(
+            answer.body.starts_with(&format!("{{\"message\":\"{code}\"{end}")),
+            "{path}: {}",
+            answer.body
         );
         assert!(
             answer.head.contains("X-Nsq-Content-Type: nsq; version=1.0"),

@@ -128,6 +128,7 @@ impl TestNode {
         let config = Arc::new(FrontendConfig {
             limits: Limits::default(),
             lease_max: Duration::from_mins(15),
+            delay_max: Duration::from_hours(1),
             features: settings.features,
             tls: settings.tls,
             tls_required: settings.tls_required,

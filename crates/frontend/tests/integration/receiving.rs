@@ -33,7 +33,7 @@ pub(crate) async fn start() -> TestNode {
 #[tokio::test]
 async fn a_bad_request_names_its_cause_and_changes_nothing() {
     let node = start().await;
-    post(&node, "/channel/create?topic=t&channel=off", "").await;
+    post(&node, "/channel/configure?topic=t&channel=off&http_receive=off", "").await;
     post(&node, "/mpub?topic=t", "a\nb\nc").await;
     let messages = post(&node, "/receive?topic=t&channel=c&count=2", "").await.1["messages"].take();
     assert_eq!(

@@ -27,14 +27,18 @@ use nsquorum_api::receiving::{POLL_HEADER, UNANSWERED_HEADER};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::Place;
-use crate::access::{PROXY_HEADERS, SESSION_COOKIE};
+use crate::access::{SESSION_COOKIE, is_proxy_header};
 use crate::stop::StopSource;
 use arrival::{Arrival, Departure};
 
 /// Further requests that are read while a long poll waits.
 const PIPELINED_BYTES_MAX: usize = 8 << 10;
-/// The headers that hyper or an endpoint looks at.
-const KEPT: [&str; 19] = [
+/// What NSQ's own tools accept.
+const NSQ_MEDIA_TYPE: &str = "application/vnd.nsq";
+/// How the user agent of a Go program begins, unless the program sets one.
+const GO_USER_AGENT: &str = "Go-http-client";
+/// The headers that hyper or an endpoint looks at, beside those of proxies.
+const KEPT: [&str; 14] = [
     "authorization",
     "connection",
     "content-encoding",
@@ -49,11 +53,6 @@ const KEPT: [&str; 19] = [
     SEEKS_LEADER_HEADER,
     "transfer-encoding",
     UNANSWERED_HEADER,
-    "x-forwarded-host",
-    PROXY_HEADERS[0],
-    PROXY_HEADERS[1],
-    PROXY_HEADERS[2],
-    PROXY_HEADERS[3],
 ];
 /// Of different clusters under one host name.
 const SESSIONS_MAX: usize = 32;
@@ -231,7 +230,7 @@ impl Filter {
         let mut kept = KEPT
             .into_iter()
             .chain(self.extra_header.as_ref().map(HeaderName::as_str));
-        kept.any(|kept| name.eq_ignore_ascii_case(kept.as_bytes()))
+        kept.any(|kept| name.eq_ignore_ascii_case(kept.as_bytes())) || is_proxy_header(name)
     }
 
     /// Whether nothing of the next request has come.
@@ -401,14 +400,18 @@ fn name(line: &[u8]) -> Option<&[u8]> {
     (!name.is_empty() && name.iter().all(is_token)).then_some(name)
 }
 
-/// Of two headers that may be very long, passes on what an endpoint looks at: whether a page is asked for, and the
-/// cookie of a session.
+/// Of headers that may be very long, passes on what an endpoint looks at: whether a page is asked for, whether
+/// nsqadmin asks, and the cookie of a session.
 fn pass_essence(line: &[u8], output: &mut BytesMut) {
     let Some((name, value)) = name(line).map(|name| (name, line[name.len() + 1..].trim_ascii())) else {
         return;
     };
     if name.eq_ignore_ascii_case(b"accept") && value.starts_with(b"text/html") {
         output.extend_from_slice(b"Accept: text/html\r\n");
+    } else if name.eq_ignore_ascii_case(b"accept") && value.starts_with(NSQ_MEDIA_TYPE.as_bytes()) {
+        output.extend_from_slice(format!("Accept: {NSQ_MEDIA_TYPE}\r\n").as_bytes());
+    } else if name.eq_ignore_ascii_case(b"user-agent") && !value.starts_with(GO_USER_AGENT.as_bytes()) {
+        output.extend_from_slice(b"User-Agent: other\r\n");
     } else if name.eq_ignore_ascii_case(b"cookie") {
         let cookies = value.split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
         let is_session =
@@ -417,6 +420,12 @@ fn pass_essence(line: &[u8], output: &mut BytesMut) {
             output.extend_from_slice(&[b"Cookie:", cookie, b"\r\n"].concat());
         }
     }
+}
+
+/// nsqadmin asks for NSQ's media type, and leaves Go's user agent as it is. The filter has left that one out.
+pub fn is_from_nsqadmin(request: &crate::Request) -> bool {
+    let headers = request.headers();
+    headers.get("accept").is_some_and(|value| value == NSQ_MEDIA_TYPE) && !headers.contains_key("user-agent")
 }
 
 /// Passes a request line on. The address is what stands between its first two spaces.

@@ -54,9 +54,14 @@ pub(crate) fn of_topic(known: &Known<'_>, channels: &[Channel]) -> Vec<Problem> 
     let is_exempt = is_exempt && !known.settings.forwards();
     if let Some(since) = time_of(figures.oldest).filter(|_| !is_exempt) {
         let (age, wait) = (known.now.age_of(since), waiting(figures.held));
-        if channels.is_empty() && age > GRACE_SECONDS {
-            let text = format!("topic {topic} has had no channel for {}", duration(age));
-            let advice = format!("{wait}. Start a consumer, or delete the topic if its name is a mistake.");
+        let is_only_watched = !figures.paused && channels.iter().all(|row| row.channel.ends_with("#ephemeral"));
+        if (channels.is_empty() || is_only_watched) && age > GRACE_SECONDS {
+            let kind = if channels.is_empty() { "" } else { "lasting " };
+            let text = format!("topic {topic} has had no {kind}channel for {}", duration(age));
+            let advice = format!(
+                "{wait}. Start a consumer, or delete the topic if its name is a mistake. \
+                 `nsquorum topic empty {topic}` drops them."
+            );
             problems.push(warning(Code::NoChannel, (topic, None), Some(since), text, advice));
         } else if figures.paused && known.settings.forwards() && age > GRACE_SECONDS {
             let text = format!(
@@ -74,7 +79,7 @@ pub(crate) fn of_topic(known: &Known<'_>, channels: &[Channel]) -> Vec<Problem> 
             problems.push(warning(Code::Late, (topic, None), Some(since), text, advice));
         }
     }
-    problems.extend(of_limits(topic, figures).chain(of_keys(known, figures)));
+    problems.extend(of_size_limit(topic, figures).into_iter().chain(of_keys(known, figures)));
     if figures.ignored_conflicts > 0 {
         let count = figures.ignored_conflicts;
         let text = format!("topic {topic} has dropped {count} messages whose key was stored with another body");
@@ -106,9 +111,16 @@ pub(crate) fn of_topic(known: &Known<'_>, channels: &[Channel]) -> Vec<Problem> 
                 number(figures.dead)
             );
             let parked = (figures.parked > 0).then(|| format!(" {} behind them.", waiting(figures.parked)));
+            let given_up = figures.given_up.map(|count| {
+                format!(
+                    " {} of them may have been handled: a client's limit of attempts looks like a late success.",
+                    number(count)
+                )
+            });
             let advice = format!(
-                "`nsquorum dead list {topic} {channel}` shows them.{}",
-                parked.unwrap_or_default()
+                "`nsquorum dead list {topic} {channel}` shows them.{}{}",
+                parked.unwrap_or_default(),
+                given_up.unwrap_or_default()
             );
             problems.push(warning(Code::DeadLetters, names, None, text, advice));
         }
@@ -126,14 +138,7 @@ fn of_keys(known: &Known<'_>, figures: &TopicFigures) -> impl Iterator<Item = Pr
                       xpath: and einvoice never guess.";
         warning(Code::DoubtfulKeys, (topic, None), Some(at), text, advice.to_owned())
     });
-    let dropped = figures.dropped_retry.filter(is_recent).map(|Incident { id, at }| {
-        let text = format!("topic {topic} was forwarded a deferred duplicate of a due message; retry with REQ");
-        let advice = format!(
-            "It was not stored. If a consumer retries by publishing, its retries are lost: the last was of {id}."
-        );
-        warning(Code::RetryDropped, (topic, None), Some(at), text, advice)
-    });
-    doubtful.into_iter().chain(dropped).chain(of_key_faults(known, figures))
+    doubtful.into_iter().chain(of_key_faults(known, figures))
 }
 
 fn of_key_faults(known: &Known<'_>, figures: &TopicFigures) -> Option<Problem> {
@@ -187,8 +192,8 @@ fn of_forwarding(known: &Known<'_>, row: &Channel, figures: &ChannelFigures) -> 
     Some(warning(Code::NotForwarding, names, Some(since), text, advice))
 }
 
-fn of_limits(topic: &str, figures: &TopicFigures) -> impl Iterator<Item = Problem> {
-    let full = figures.max_bytes.filter(|max| figures.bytes >= max / 5 * 4).map(|max| {
+fn of_size_limit(topic: &str, figures: &TopicFigures) -> Option<Problem> {
+    figures.max_bytes.filter(|max| figures.bytes >= max / 5 * 4).map(|max| {
         let text = format!(
             "topic {topic} has {} of its max_bytes of {}",
             bytes(figures.bytes),
@@ -197,13 +202,7 @@ fn of_limits(topic: &str, figures: &TopicFigures) -> impl Iterator<Item = Proble
         let advice = "When it is full it refuses new messages. Finish some, dead and deferred ones too, shorten keep, \
                       or raise the limit.";
         warning(Code::TopicFull, (topic, None), None, text, advice.to_owned())
-    });
-    let expires = figures.outlives_key.then(|| {
-        let text = format!("topic {topic} has a message that is deferred beyond its dedup_window");
-        let advice = "It could be stored again while it waits. Raise dedup_window, and set max_defer.";
-        warning(Code::KeyExpires, (topic, None), None, text, advice.to_owned())
-    });
-    full.into_iter().chain(expires)
+    })
 }
 
 /// One problem for each topic, from the refusals of all nodes.

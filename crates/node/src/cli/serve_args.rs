@@ -223,7 +223,8 @@ pub struct ServeArgs {
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = duration::parse,
         help_heading = heading::MESSAGES)]
     pub max_msg_timeout: Duration,
-    /// Longest delay of a requeued or deferred message; at most 49 days.
+    /// Longest delay of a requeued or deferred message; at most 49 days. Unless it is set, a worker over HTTP may ask
+    /// for 49 days.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration::parse,
         help_heading = heading::MESSAGES)]
     pub max_req_timeout: Duration,

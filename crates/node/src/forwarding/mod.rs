@@ -178,7 +178,7 @@ async fn refuse_ordinary_topic(broker: &Broker, topic: &TopicName) -> anyhow::Re
     if let Some(channel) = shown.channels.keys().find(|name| *name != FORWARD_CHANNEL) {
         bail!("topic {topic} has the channel {channel}: {ADVICE}");
     }
-    if Settings::of_values(&shown.settings) != Settings::default() {
+    if Settings::of_values(&shown.settings).all() != Settings::default().all() {
         bail!("topic {topic} has settings: {ADVICE}");
     }
     Ok(())

@@ -59,6 +59,7 @@ pub(super) fn frontend_config(
         release: env!("CARGO_PKG_VERSION").to_owned(),
         publish_timeout: args.publish_timeout,
         lease_max: lease_max(args),
+        delay_max: delay_max(args),
         drain: nsquorum_frontend::Drain::new(args.consumer_drain),
         broadcast_address: broadcast_address(args),
         hostname: args.node_name.clone().unwrap_or_else(host_name),
@@ -74,6 +75,15 @@ fn lease_max(args: &ServeArgs) -> Duration {
         args.max_msg_timeout
     } else {
         Duration::from_hours(12)
+    }
+}
+
+/// nsqd's hour would bring a worker's reminder weeks early. The log has no room for a delay of 50 days.
+fn delay_max(args: &ServeArgs) -> Duration {
+    if args.given.contains("max-req-timeout") {
+        args.max_req_timeout
+    } else {
+        Duration::from_hours(49 * 24)
     }
 }
 

@@ -98,6 +98,7 @@ impl Changing {
     /// Carries the action out, and says how many messages it has changed.
     pub(super) async fn count(&self, action: Action, words: impl FnOnce(u64) -> String) -> anyhow::Result<()> {
         let caution = action.caution();
+        let is_redrive = action.kind == ActionKind::Redrive;
         let Some(outcome) = self.change(action).await? else {
             return Ok(());
         };
@@ -108,13 +109,25 @@ impl Changing {
         {
             complain(caution);
         }
+        if is_redrive && let Some(left) = outcome.details.left_by_redrive() {
+            complain(&left);
+        }
         Ok(())
     }
 
     /// Carries the action out, and says so.
     pub(super) async fn act(&self, action: Action) -> anyhow::Result<()> {
-        let say = |outcome: Outcome| self.common.say(&format!("{}: done", visible(&outcome.label)), &outcome);
-        self.change(action).await?.map_or(Ok(()), say)
+        let names = action.topic.clone().zip(action.channel.clone());
+        let new_channel = names.filter(|_| action.kind == ActionKind::CreateChannel);
+        let Some(outcome) = self.change(action).await? else {
+            return Ok(());
+        };
+        self.common
+            .say(&format!("{}: done", visible(&outcome.label)), &outcome)?;
+        if let Some(missed) = new_channel.and_then(|(topic, name)| outcome.details.missed_by_channel(&topic, &name)) {
+            complain(&missed);
+        }
+        Ok(())
     }
 
     /// The same for what cannot be undone, whatever its preview shows.

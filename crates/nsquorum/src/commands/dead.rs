@@ -23,6 +23,7 @@ pub(crate) struct DeadCommands {
     #[command(subcommand)]
     command: DeadCommand,
     /// Only the dead letters that a client has given up: it has finished them at their sixth delivery or later.
+    /// They may have been handled, so a redrive without this flag leaves them.
     #[arg(long, global = true)]
     given_up: bool,
 }
@@ -68,7 +69,7 @@ enum DeadCommand {
         #[arg(long, conflicts_with = "id")]
         key: Option<String>,
     },
-    /// Deliver dead letters again, with new attempts. Without a flag: all of them.
+    /// Deliver dead letters again, with new attempts. Without a flag: all but the given-up ones.
     Redrive {
         #[command(flatten)]
         named: Named,

@@ -140,9 +140,10 @@ pub(super) fn problems(problems: &[Problem]) -> String {
 pub(super) fn settings(settings: &SettingValues) -> String {
     let pair = |(name, value): (&String, &Option<String>)| Some(format!(" {name}={}", value.as_ref()?));
     // Of the many settings that most channels leave alone, only these are shown at their defaults.
-    let is_shown = |(name, value): &(&String, &Option<String>)| {
-        ["max_attempts", "order", "protect"].contains(&name.as_str())
-            || !matches!(value.as_deref(), Some("off" | "alone" | "keep"))
+    let is_shown = |(name, value): &(&String, &Option<String>)| match name.as_str() {
+        "max_attempts" | "order" | "protect" => true,
+        "http_receive" => value.as_deref() != Some("on"),
+        _ => !matches!(value.as_deref(), Some("off" | "alone" | "keep")),
     };
     visible(&settings.iter().filter(is_shown).filter_map(pair).collect::<String>()).into_owned()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nsquorum_api::Error;
-use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription, StopTurn, Verdict};
+use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription, StopTurn, TopicRecord, Verdict};
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::TopicName;
 
@@ -27,6 +27,11 @@ pub enum Health {
     Ok,
     /// They cannot, and why.
     NotOk(String),
+}
+
+/// A node that is leaving refuses consumers, and go-nsq asks again at once. So it is left out even if it is the last.
+fn is_listed(cluster: &dyn Cluster, node: NodeId, topic: &TopicRecord) -> bool {
+    cluster.verdict(node) != Verdict::Leaving && cluster.is_listed_for(node, topic)
 }
 
 impl ClusterHandle {
@@ -56,7 +61,7 @@ impl ClusterHandle {
             let record = cluster.metadata().borrow().topic(topic);
             let Some(record) = record else { return Vec::new() };
             let mut replicas = cluster.replicas(&record);
-            replicas.retain(|node| cluster.is_listed_for(*node, &record));
+            replicas.retain(|node| is_listed(cluster, *node, &record));
             replicas
         })
     }
@@ -108,7 +113,7 @@ impl ClusterHandle {
             return false;
         };
         let record = cluster.metadata().borrow().topic(topic);
-        record.is_some_and(|record| cluster.is_listed_for(cluster.identity().node, &record))
+        record.is_some_and(|record| is_listed(&**cluster, cluster.identity().node, &record))
     }
 
     /// Whether this node carries its share of the replicas, so that the next node may be stopped.

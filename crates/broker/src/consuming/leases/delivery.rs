@@ -95,6 +95,9 @@ impl LeaseOutcome {
     /// A FIN that gives nothing up, however often the message has failed.
     pub const HANDLED: Self = Self::Dropped(DropCause::Handled);
 
+    /// A FIN that may give the message up, although it has failed fewer than five times.
+    pub const GIVEN_UP: Self = Self::Dropped(DropCause::GivenUp);
+
     /// Whether the channel is done with the message.
     pub const fn is_final(self) -> bool {
         matches!(self, Self::Finished | Self::Dropped(_))

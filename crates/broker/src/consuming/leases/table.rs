@@ -36,6 +36,8 @@ pub struct LeaseTable {
     deadlines: BTreeSet<(Monotonic, Seq)>,
     /// The highest attempt that the client was shown and has requeued. Up to that one it calls its handler.
     requeued_attempts_max: Attempts,
+    /// The client gives up at the attempt that equals its limit, and not at the next one.
+    gives_up_at_limit: bool,
 }
 
 impl LeaseTable {
@@ -47,13 +49,31 @@ impl LeaseTable {
             leases: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             requeued_attempts_max: Attempts::default(),
+            gives_up_at_limit: false,
         }
+    }
+
+    /// The same table, for a client with this user agent.
+    #[must_use]
+    pub fn for_client(self, user_agent: &str) -> Self {
+        Self {
+            gives_up_at_limit: user_agent.starts_with("nsq-j/"),
+            ..self
+        }
+    }
+
+    /// The attempts that this client is shown.
+    pub fn shown_attempts(&self, delivery: &Delivery) -> Attempts {
+        if self.gives_up_at_limit && delivery.attempts_max.is_some() {
+            return Attempts::new(1);
+        }
+        delivery.shown_attempts()
     }
 
     /// The message is being written to the socket: its lease begins.
     pub fn delivered(&mut self, delivery: &Delivery, now: Monotonic) {
         self.begin(delivery.token, now, now + self.msg_timeout, now + self.max_msg_timeout);
-        if delivery.shown_attempts() < delivery.token.attempts
+        if self.shown_attempts(delivery) < delivery.token.attempts
             && let Some(lease) = self.leases.get_mut(&delivery.token.seq)
         {
             lease.hides_attempts = true;
@@ -84,11 +104,18 @@ impl LeaseTable {
 
     /// FIN.
     pub fn finish(&mut self, seq: Seq) -> Result<LeaseEvent, NotHeld> {
-        let lease = self.remove(seq).ok_or(NotHeld)?;
+        let Some(lease) = self.remove(seq) else {
+            // nsqjs hands a message beyond its limit to the handler too, and finishes it even after a requeue.
+            self.requeued_attempts_max = Attempts::default();
+            return Err(NotHeld);
+        };
         let attempts = lease.token.attempts;
-        let has_higher_limit = attempts > CLIENTS_ATTEMPTS_MAX && attempts <= self.requeued_attempts_max;
-        let outcome = if lease.hides_attempts || has_higher_limit {
+        let is_at_limit = self.gives_up_at_limit && attempts == CLIENTS_ATTEMPTS_MAX;
+        let has_higher_limit = attempts <= self.requeued_attempts_max;
+        let outcome = if lease.hides_attempts || (has_higher_limit && attempts > CLIENTS_ATTEMPTS_MAX) {
             LeaseOutcome::HANDLED
+        } else if is_at_limit && !has_higher_limit {
+            LeaseOutcome::GIVEN_UP
         } else {
             LeaseOutcome::Finished
         };
@@ -303,6 +330,34 @@ mod tests {
         assert_eq!(table.finish(Seq::new(1)), Err(NotHeld));
         assert_eq!(table.requeue(Seq::new(1), 0), Err(NotHeld));
         assert!(table.expire(at(10_000)).is_empty());
+    }
+
+    fn outcome_of_fin(table: &mut LeaseTable, delivery: &Delivery) -> LeaseOutcome {
+        table.delivered(delivery, at(0));
+        table.finish(delivery.token.seq).expect("held").outcome
+    }
+
+    #[test]
+    fn a_requeue_proves_no_higher_limit_if_a_fin_follows_it() {
+        let mut table = table();
+        table.delivered(&delivery(1, 6), at(0));
+        table.requeue(Seq::new(1), 0).expect("held");
+        assert_eq!(outcome_of_fin(&mut table, &delivery(2, 6)), LeaseOutcome::HANDLED);
+        assert_eq!(table.finish(Seq::new(1)), Err(NotHeld));
+        assert_eq!(outcome_of_fin(&mut table, &delivery(3, 6)), LeaseOutcome::Finished);
+    }
+
+    #[test]
+    fn nsq_j_gives_up_at_its_limit() {
+        let mut table = table().for_client("nsq-j/1.2");
+        assert_eq!(outcome_of_fin(&mut table, &delivery(1, 4)), LeaseOutcome::Finished);
+        assert_eq!(outcome_of_fin(&mut table, &delivery(1, 5)), LeaseOutcome::GIVEN_UP);
+        let hidden = Delivery {
+            attempts_max: Some(Attempts::new(2)),
+            ..delivery(1, 5)
+        };
+        assert_eq!(table.shown_attempts(&hidden), Attempts::new(1));
+        assert_eq!(outcome_of_fin(&mut table, &hidden), LeaseOutcome::HANDLED);
     }
 
     #[test]

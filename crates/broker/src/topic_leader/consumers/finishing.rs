@@ -21,7 +21,10 @@ pub(super) enum FinishVerdict {
 /// Decides on the finish of an unfinished message. Its delivery must not have been released yet.
 pub(super) fn decide_finish(event: &LeaseEvent, served: &ServedChannel, channel: &Channel) -> FinishVerdict {
     let holder = served.in_flight.get(&event.token.seq);
-    let is_from_consumer = matches!(event.outcome, LeaseOutcome::Finished | LeaseOutcome::HANDLED);
+    let is_from_consumer = matches!(
+        event.outcome,
+        LeaseOutcome::Finished | LeaseOutcome::HANDLED | LeaseOutcome::GIVEN_UP
+    );
     let is_late = is_from_consumer && !holder.is_some_and(|holder| holder.is(&event.token));
     if !is_late || !channel.rules().is_ordered {
         return FinishVerdict::Now;
@@ -48,7 +51,8 @@ pub(super) fn drop_cause(event: &LeaseEvent, channel: &Channel) -> Option<DropCa
 
 /// Whether a FIN may come from a library that has not called its handler.
 fn may_give_up(event: &LeaseEvent, channel: &Channel) -> bool {
-    has_often_failed(event.token.seq, channel) && drop_cause(event, channel).is_none()
+    let is_plain = drop_cause(event, channel).is_none();
+    event.outcome == LeaseOutcome::GIVEN_UP || (is_plain && has_often_failed(event.token.seq, channel))
 }
 
 /// One more failure may be on its way into the log.

@@ -122,11 +122,11 @@ impl Consumers {
         let channel = shared.topic.state.channel(id).ok_or_else(no_channel)?;
         if !channel.rules().http_receive {
             let why = if channel.takes_settings() {
-                "lacks the setting"
+                "has the setting http_receive=off"
             } else {
-                "cannot have settings, such as"
+                "is ephemeral or shows dead letters, so only NSQ's clients can read it"
             };
-            return Err(ErrorCode::HttpReceiveOff.because(format!("{} {why} http_receive=on", channel.name())));
+            return Err(ErrorCode::HttpReceiveOff.because(format!("{} {why}", channel.name())));
         }
         let has_room = has_room_for_requeue(&shared.topic.state, shared.context);
         for item in items {

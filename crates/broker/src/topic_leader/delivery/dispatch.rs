@@ -336,6 +336,7 @@ fn hand_out(
     let (consumer, rules) = (consumer.expect("a consumer has room"), channel.rules());
     let mut held = InFlight::delivered(consumer.id, &token, message.published_at, message.defer_ms);
     held.is_for_poll = consumer.is_poll();
+    held.machine = consumer.machine();
     let mut keys = None;
     if consumer.is_poll() {
         keys = Some(Box::new(Keys {

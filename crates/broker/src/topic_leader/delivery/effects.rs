@@ -32,7 +32,7 @@ impl Dispatcher {
     }
 
     /// Makes the queues anew that cannot follow what the batch did: order was switched, messages were reopened, or an
-    /// ordered channel was emptied, whose dead letters stay.
+    /// ordered channel has got given-up messages back, or was emptied, whose dead letters stay.
     pub(in crate::topic_leader) fn renew_queues(
         &mut self,
         accepted: &Accepted,
@@ -40,10 +40,18 @@ impl Dispatcher {
         shared: &Shared<'_>,
     ) {
         let state = &shared.topic.state;
+        let is_ordered = |id| state.channel(id).is_some_and(|channel| channel.rules().is_ordered);
         for effect in &accepted.effects {
             let channel = match effect {
                 Effect::OrderSwitched(id) | Effect::Reopened { channel: id, .. } => state.channel(*id),
-                Effect::ChannelEmptied { channel, .. } => {
+                Effect::Revived { channel, numbers } if !is_ordered(*channel) => {
+                    if let Some(served) = self.channels.get_mut(*channel) {
+                        served.revive_given_up(numbers, state, shared.pipeline.leaving(*channel));
+                        changed.insert(*channel);
+                    }
+                    None
+                }
+                Effect::ChannelEmptied { channel, .. } | Effect::Revived { channel, .. } => {
                     state.channel(*channel).filter(|found| found.rules().is_ordered)
                 }
                 _ => None,
@@ -139,7 +147,8 @@ impl Dispatcher {
             Effect::ChannelCreated { .. }
             | Effect::Deferred { .. }
             | Effect::OrderSwitched(_)
-            | Effect::Reopened { .. } => None,
+            | Effect::Reopened { .. }
+            | Effect::Revived { .. } => None,
             Effect::ChannelDeleted { .. }
             | Effect::ChannelPaused { .. }
             | Effect::ChannelRefused { .. }

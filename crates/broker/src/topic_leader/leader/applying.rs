@@ -78,6 +78,9 @@ impl TopicLeader {
             for stored in self.common.pipeline.accepted(first_seq, &self.common.context.ids) {
                 self.tell_stored(stored);
             }
+            self.publishing
+                .held_duplicates
+                .take_from_pipeline(&mut self.common.lend());
         }
         let commands = self.common.pipeline.take_done();
         // Channels and deferrals come before the other effects, because those may cause deliveries.
@@ -125,7 +128,7 @@ impl TopicLeader {
             match effect {
                 Effect::Died { view, seq } => log_dead_letter(*view, *seq, shared),
                 Effect::Redriven { .. } => self.outbox.redriven(),
-                Effect::Reopened { .. } => self.outbox.reopened(),
+                Effect::Reopened { .. } | Effect::Revived { .. } => self.outbox.reopened(),
                 Effect::TopicDeleted { next_seq } => {
                     let last_seq = Seq::new(next_seq.get() - 1);
                     let request = shared.topic.state.requests().latest_id();

@@ -125,6 +125,7 @@ impl TopicLeader {
     /// nodes still have theirs.
     pub(crate) fn hand_over(mut self, now: Monotonic) -> (TopicContext, ClientState, Vec<LeaderOutput>) {
         let topic = &self.common.topic;
+        self.publishing.held_duplicates.fail(&self.common.context);
         self.common.context.next.proposal = self.common.pipeline.next_ticket();
         let (publishes, mut events) = self.common.pipeline.hand_over(topic.term, topic.clock(now));
         for event in &mut events {
@@ -242,6 +243,11 @@ impl TopicLeader {
         self.common.pipeline.has_long()
     }
 
+    /// Whether the topic keeps messages that only ephemeral channels have got.
+    pub(crate) fn has_watched_messages(&self) -> bool {
+        !self.common.topic.state.queue.unclaimed.watched().is_empty()
+    }
+
     /// Bytes of recent entries held.
     pub(crate) fn window_bytes(&self) -> usize {
         self.common.topic.window.bytes()
@@ -286,6 +292,8 @@ impl TopicLeader {
         self.outbox.step(shared, now);
         self.publishing.shed_overdue(shared, now);
         self.publishing.expire_calls(shared, now);
+        self.publishing.forget_old_calls(shared, now);
+        self.publishing.held_duplicates.step(dispatcher, shared, now);
         if !self.publishing.is_asking_for_channels() {
             self.publishing.refuse_if_disk_is_full(shared);
             dispatcher.hurry_blocking_finishes(shared.pipeline);
@@ -359,6 +367,8 @@ impl TopicLeader {
             proposal,
             self.publishing.sheds_at(pipeline),
             self.publishing.calls_expire_at(topic),
+            self.publishing.calls_look_at(topic),
+            self.publishing.held_duplicates.wake_at(),
             pipeline.is_held().then(|| topic.stepped_at + HOLD_RECHECK),
             (!self.common.context.is_confirmed).then(|| topic.stepped_at + CONFIRMATION_RECHECK),
         ];

@@ -36,7 +36,7 @@ impl RunningChange {
     /// `node` was asked for it.
     pub(super) fn new(change: TopicChange, options: ChangeOptions, node: NodeId) -> Self {
         let click = click_of(&change)
-            .filter(|_| options.from_nsq_route)
+            .filter(|_| options.nsqadmin_nodes > 0)
             .unwrap_or_default()
             .into();
         Self {
@@ -102,6 +102,10 @@ impl RunningChange {
         }
         self.effect.as_of = self.options.as_of.or(Some(bound));
         self.effect.consumers = self.consumers(leader.dispatcher.channels());
+        if self.may_be_tombstone(leader) {
+            self.effect.skipped = true;
+            return Ok(self.answer(leader));
+        }
         match plan {
             Plan::Search(_) => {
                 self.rest = plan;
@@ -124,6 +128,15 @@ impl RunningChange {
                 self.sweep_on(sweep, leader)
             }
         }
+    }
+
+    /// Whether nsqadmin has asked to delete the topic, and not yet at all the nodes that it would ask for that.
+    fn may_be_tombstone(&self, leader: &mut Leader<'_>) -> bool {
+        let needed = self.options.nsqadmin_nodes;
+        if self.change != TopicChange::DeleteTopic || self.options.dry_run || needed == 0 {
+            return false;
+        }
+        leader.deletion_requests.add(self.mark.node, leader.now) < needed as usize
     }
 
     /// The part of its bound that says what it acts on.
@@ -239,6 +252,15 @@ impl RunningChange {
                 note_parked(*seq, state.queue.channels.dead_in(*seq), leader, &mut self.effect);
                 0
             }
+            Event::CreateChannel { name } if state.channel_by_name(name).is_none() => {
+                let begin = if impact.messages > 0 {
+                    impact.first
+                } else {
+                    state.readable_end()
+                };
+                self.effect.missed = begin.get().saturating_sub(state.kept_from().get());
+                leader.id(state.next_seq()).0
+            }
             Event::Withdraw { .. } if matches!(self.change, TopicChange::Finish(..)) => {
                 let channel = self.change.channel().and_then(|name| leader.source_of(name));
                 note_parked(impact.first, channel.into_iter(), leader, &mut self.effect);
@@ -333,12 +355,19 @@ impl RunningChange {
         let is_of_settings = self.change.is_of_settings();
         let has_count = !matches!(self.change, TopicChange::Configure { .. });
         // Where the new channels of a set-up begin; 0 if it creates none.
-        let begin = if is_of_settings { first.get() } else { 0 };
+        let begin = first.get();
         let is_in_effect = !self.options.dry_run || self.effect.repeated;
         let has_first = messages > 0 || matches!(self.change, TopicChange::Seek { .. });
+        if is_of_settings {
+            self.effect.missed = begin.saturating_sub(leader.topic.state.seq_base().next().get());
+        }
+        if let TopicChange::Redrive(name, _) = &self.change
+            && let Some(channel) = leader.source_of(name)
+        {
+            self.effect.given_up = leader.topic.state.given_up().count_of(channel.incarnation());
+        }
         Next::Answer(Answer::Effect(Box::new(Effect {
             count: has_count.then_some(messages),
-            missed: begin.saturating_sub(leader.topic.state.seq_base().next().get()),
             first_id: has_first.then(|| leader.id(first)),
             last_id: (messages > 0).then(|| leader.id(Seq::new(end.get().saturating_sub(1)))),
             dropped,

@@ -1,6 +1,7 @@
 //! What a change of settings checks at the leader, and which event it needs. The state checks the settings themselves.
 
 use nsquorum_api::{Error, ErrorCode, TopicChange};
+use nsquorum_ids::FeatureLevel;
 use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
 
 use super::step::Leader;
@@ -38,7 +39,17 @@ pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>
         let checked = state.config.check_protecting(&state.queue, &set_up);
         checked.map_err(|why| leader.explain(&why))?;
     }
-    Ok(Some(event_for(change, set_up, leader)))
+    let is_off_for_topic = set_up.changes.contains(&Setting::HttpReceive(Some(false)));
+    let event = event_for(change, set_up, leader);
+    if leader.context.feature_level < FeatureLevel::CURRENT {
+        let checked = state.config.check_window_of(&event);
+        checked.map_err(|why| leader.explain(&why))?;
+        if is_off_for_topic {
+            let why = "until the upgrade is finished, only a channel can have http_receive=off";
+            return Err(ErrorCode::UpgradeNotFinished.because(why));
+        }
+    }
+    Ok(Some(event))
 }
 
 /// Whether a set-up changes a setting of a protected topic or of one of its channels.

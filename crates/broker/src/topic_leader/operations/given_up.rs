@@ -1,7 +1,7 @@
 //! The part of a redrive or a discard that acts on given-up messages.
 
-use nsquorum_api::{Error, ErrorCode, Selection};
-use nsquorum_topic::{ChannelIncarnation, Seq, SeqSet};
+use nsquorum_api::{Error, ErrorCode, Id, Selection};
+use nsquorum_topic::{Channel, ChannelIncarnation, Seq, SeqSet};
 
 use super::dry_runs::DryRun;
 use super::step::Leader;
@@ -43,6 +43,17 @@ impl ChosenGivenUp {
             numbers,
             total: given_up.total(),
         })
+    }
+
+    /// For a redrive that leaves them. Fails if it is of one message, and that is given up.
+    pub(super) fn none(channel: &Channel, id: Option<Id>, leader: &Leader<'_>) -> Result<Self, Error> {
+        let is_given_up = |seq: Seq| leader.topic.state.given_up().contains(channel.incarnation(), seq);
+        match id.filter(|id| leader.context.ids.seq_of(id.0).is_some_and(is_given_up)) {
+            Some(id) => Err(ErrorCode::MessageNotFound.because(format!(
+                "{id} was given up, and may have been handled: only --given-up redrives it"
+            ))),
+            None => Ok(Self::default()),
+        }
     }
 
     pub(super) const fn is_empty(&self) -> bool {

@@ -45,6 +45,7 @@ use super::shared::Shared;
 use crate::administration::message_history::{TraceRequest, Traced};
 use crate::administration::operation::{Answer, Operation, OperationResult};
 use crate::administration::refusals::{no_topic, unavailable};
+use crate::administration::repeated_actions::DeletionRequests;
 use crate::administration::sifting::{SearchPlace, Sifted};
 
 const READS_WAITING_MAX: usize = 256;
@@ -121,6 +122,7 @@ pub(super) struct Operations {
     count: u64,
     has_more: bool,
     dry_runs: DryRunExclusions,
+    deletion_requests: DeletionRequests,
 }
 
 impl Operations {
@@ -233,6 +235,7 @@ impl Operations {
             pipeline: shared.pipeline,
             dispatcher,
             dry_runs: &mut self.dry_runs,
+            deletion_requests: &mut self.deletion_requests,
             now,
         };
         self.has_more = false;

@@ -243,7 +243,7 @@ impl Search {
             Ok(row) => {
                 self.key = None;
                 let seq = row.map(|row| Seq::new(row.seq));
-                self.only(seq.filter(|seq| *seq >= state.kept_from()));
+                self.only(seq.filter(|seq| *seq >= state.kept_from() || state.queue.is_pending(*seq)));
             }
             Err(error) => self.fail(&error),
         }

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::dry_runs::DryRunExclusions;
 use crate::administration::operation::{Answer, values};
 use crate::administration::refusals::explained;
+use crate::administration::repeated_actions::DeletionRequests;
 use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::pipeline::{CommandResult, Pipeline};
 use crate::topic_leader::reads::ReaderJob;
@@ -23,6 +24,7 @@ pub(super) struct Leader<'a> {
     pub(super) pipeline: &'a mut Pipeline,
     pub(super) dispatcher: &'a mut Dispatcher,
     pub(super) dry_runs: &'a mut DryRunExclusions,
+    pub(super) deletion_requests: &'a mut DeletionRequests,
     pub(super) now: Monotonic,
 }
 

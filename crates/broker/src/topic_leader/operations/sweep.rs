@@ -55,6 +55,8 @@ impl Sweep {
         let (dead, (id, count)) = (topic.state.dead_letters(channel), selection.id_and_count());
         let (place, given_up) = match kind {
             SweepKind::Drop | SweepKind::Retry => (Some(channel.incarnation()), ChosenGivenUp::default()),
+            // A FIN does not say whether the handler has run, so a redrive has to name the given-up messages.
+            SweepKind::Redrive if !is_only_given_up => (channel.view(), ChosenGivenUp::none(channel, id, leader)?),
             SweepKind::Redrive | SweepKind::Discard => (
                 channel.view().filter(|_| !is_only_given_up),
                 ChosenGivenUp::of(channel.incarnation(), selection, leader)?,

@@ -123,6 +123,8 @@ pub(in crate::topic_leader) struct Pipeline {
     marks: Vec<Mark>,
     /// To be answered for the commands of the batch that was accepted last.
     done: Vec<Done>,
+    /// The publishes of that batch whose answers wait for deliveries to end.
+    unanswered: Vec<(Publish, Box<Verdict>)>,
 }
 
 /// An accepted command, and who waits for it.
@@ -788,6 +790,14 @@ impl Pipeline {
             let first = next;
             next = first.plus(request.message_count());
             match request {
+                Request::Publish {
+                    publish,
+                    verdict: Some(verdict),
+                    ..
+                } if !verdict.held.is_empty() => {
+                    self.uncount(&publish);
+                    self.unanswered.push((publish, verdict));
+                }
                 Request::Publish { publish, verdict, .. } => {
                     self.uncount(&publish);
                     let result = verdict.map_or(Ok(Receipt::Stored(Id(ids.of(first)))), |verdict| verdict.result);
@@ -817,6 +827,11 @@ impl Pipeline {
     /// The senders of the accepted commands, to be answered once these are in effect.
     pub(in crate::topic_leader) fn take_done(&mut self) -> Vec<Done> {
         std::mem::take(&mut self.done)
+    }
+
+    /// The accepted publishes whose verdicts name held originals.
+    pub(in crate::topic_leader) fn take_unanswered(&mut self) -> Vec<(Publish, Box<Verdict>)> {
+        std::mem::take(&mut self.unanswered)
     }
 
     /// The numbers in a batch that is about to be [`accepted`](Self::accepted) which are for one channel only.

@@ -72,6 +72,9 @@ impl Publishing {
             Err(error) => return self.cannot_look_up(&error, shared),
         };
         let state = &shared.topic.state;
+        if self.deduplication.log_seen.may_have_misled(&looked_up, state) {
+            return ControlFlow::Continue(());
+        }
         let clock = shared.topic.clock(shared.topic.stepped_at);
         let age = state.queue.kept().map(|kept| kept.age_at(clock)).unwrap_or_default();
         let room = |max: u64| {
@@ -80,8 +83,9 @@ impl Publishing {
         };
         let mut known = PublishInputs {
             state,
-            channels: dispatcher.channels(),
-            awaits_claims: dispatcher.awaits_claims(),
+            dispatcher,
+            feature_level: shared.context.feature_level,
+            first_needed_entry: self.deduplication.log_seen.purge_index,
             ids: &shared.context.ids,
             gaps: &shared.context.gaps,
             age,

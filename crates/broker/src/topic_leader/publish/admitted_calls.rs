@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use nsquorum_ids::FeatureLevel;
 use nsquorum_keys::KeyRule;
 use nsquorum_protocol::Call;
 use nsquorum_topic::{Event, Seq, StoredCall};
@@ -34,7 +35,21 @@ pub(super) struct AdmittedCalls {
 pub(super) fn call_of(publish: &Publish, known: &PublishInputs<'_>) -> Option<Call> {
     let is_key_given = known.state.settings().dedup_key().is_some_and(KeyRule::is_given);
     let is_dedup_key = is_key_given && publish.given.idempotency_key.is_some();
-    publish.given.call.filter(|_| !is_dedup_key)
+    let mut call = publish.given.call.filter(|_| !is_dedup_key)?;
+    if known.feature_level < FeatureLevel::CURRENT {
+        call.request_id = None;
+    }
+    Some(call)
+}
+
+/// The id under which a call is stored.
+fn stored_id(call: Call) -> u128 {
+    call.request_id.unwrap_or(call.id)
+}
+
+/// Whether the state has the call.
+pub(super) fn is_remembered(call: Call, known: &PublishInputs<'_>) -> bool {
+    known.state.calls().first_of(stored_id(call)).is_some()
 }
 
 /// At most so long ago was the first try of a repeat.
@@ -58,14 +73,15 @@ impl AdmittedCalls {
         publish: &Publish,
         known: &PublishInputs<'_>,
     ) -> Option<Verdict> {
-        let admitted = self.firsts.get(&call.id).copied();
-        let first = admitted.or(known.state.calls().first_of(call.id))?;
+        let first_of = |id: u128| self.firsts.get(&id).copied().or(known.state.calls().first_of(id));
+        // A try from before feature level 18 is known by its `id`.
+        let first = call.request_id.and_then(first_of).or_else(|| first_of(call.id))?;
         let receipt = Receipt::Checked {
             id: known.id(first),
             duplicates: u32::try_from(publish.messages.len()).unwrap_or(u32::MAX),
         };
         Some(Verdict {
-            events: vec![self.event(call.id, first, true)],
+            events: vec![self.event(stored_id(call), first, true)],
             ..Verdict::only(Ok(receipt))
         })
     }
@@ -87,9 +103,11 @@ impl AdmittedCalls {
 
     /// Admits a call whose new messages begin at `begin`. Returns the event that goes with them.
     pub(super) fn add(&mut self, call: Call, first: Seq, begin: Seq) -> Event {
-        self.firsts.insert(call.id, first);
-        self.in_order.push_back((call.id, begin));
-        self.event(call.id, first, call.is_repeat())
+        let id = stored_id(call);
+        self.firsts.insert(id, first);
+        self.in_order.push_back((id, begin));
+        // A script sends its key again whenever it runs again, so that lasts as long as the id of a repeat.
+        self.event(id, first, call.is_repeat() || call.request_id.is_some())
     }
 
     const fn event(&self, id: u128, first: Seq, is_repeat: bool) -> Event {

@@ -6,10 +6,12 @@
 
 use std::sync::Arc;
 
+use nsquorum_ids::LogIndex;
 use nsquorum_topic::{Seq, SessionVerdict, TopicState};
 
-use super::admitted_calls::{AdmittedCalls, call_of};
+use super::admitted_calls::{AdmittedCalls, call_of, is_remembered};
 use super::admitted_keys::AdmittedKeys;
+use super::held_duplicates::held_originals;
 use super::verdict_draft::{Observations, PublishInputs, VerdictDraft};
 use crate::publishing::publish::{PublishError, Receipt};
 use crate::publishing::publisher::Overdue;
@@ -34,6 +36,25 @@ enum Job {
     Obsolete,
 }
 
+/// The log as it was when the last lookup began.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct LogSeen {
+    pub(super) purge_index: LogIndex,
+    last_rewrite: Option<LogIndex>,
+}
+
+impl LogSeen {
+    /// Whether the lookup has to be made again, because a message may have moved while it looked for its old entry.
+    pub(super) fn may_have_misled(self, looked_up: &[PublishKeys], state: &TopicState) -> bool {
+        if self.last_rewrite == state.retained.last_index() {
+            return false;
+        }
+        let messages = looked_up.iter().flatten().flatten();
+        let mut answers = messages.flat_map(|message| message.first.iter().chain(&message.second));
+        answers.any(|answer| self.last_rewrite.is_none() || answer.is_same.is_err())
+    }
+}
+
 /// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct Deduplication {
@@ -42,6 +63,7 @@ pub(super) struct Deduplication {
     pub(super) calls: AdmittedCalls,
     job: Job,
     last_batch: LastBatch,
+    pub(super) log_seen: LogSeen,
     pub(in crate::topic_leader) observations: Observations,
 }
 
@@ -91,6 +113,10 @@ impl Deduplication {
             return None;
         }
         self.job = Job::Running(publishes.len());
+        self.log_seen = LogSeen {
+            purge_index: state.purge_index(),
+            last_rewrite: state.retained.last_index(),
+        };
         let settings = state.settings().clone();
         Some(KeyLookup {
             settings,
@@ -99,6 +125,7 @@ impl Deduplication {
             cache: context.read_cache.clone(),
             has_second_keys: state.may_have_second_keys(),
             resent_end: state.resent_end(),
+            rewritten_end: self.log_seen.last_rewrite.map(|_| state.original_from()),
         })
     }
 
@@ -134,7 +161,7 @@ impl Deduplication {
             return Ok(());
         };
         let verdict = if is_stored(publish, known.state) {
-            Verdict::only(Ok(receipt_of_stored(&looked_up, known)))
+            verdict_on_stored(publish, &looked_up, known)
         } else if publish.is_behind_refusal() {
             Verdict::only(Err(PublishError::BehindRefusal))
         } else if publish.overdue() == Some(Overdue::Failed) {
@@ -160,7 +187,7 @@ impl Deduplication {
         if let Some(verdict) = call.and_then(|call| self.calls.verdict_on_repeat(call, publish, known)) {
             return Ok(verdict);
         }
-        let mut draft = VerdictDraft::new(known, &self.admitted, begin, self.observations);
+        let mut draft = VerdictDraft::new(known, &self.admitted, begin, self.observations, publish.given.machine);
         let result = match publish.forwarded() {
             Some(forwarded) => draft.decide_forwarded(&publish.messages, looked_up, forwarded)?,
             None => draft.decide_whole(&publish.messages, looked_up)?,
@@ -176,8 +203,8 @@ impl Deduplication {
             _ => None,
         };
         let (mut verdict, changes) = draft.finish(receipt);
-        // A call that stores nothing is left to its dedup keys.
-        if let Some(call) = call.filter(|_| verdict.stored_count() > 0) {
+        // A call that stores nothing is left to its dedup keys. So is one that may yet fail: its retry must wait.
+        if let Some(call) = call.filter(|_| verdict.stored_count() > 0 && verdict.held.is_empty()) {
             verdict.events.push(self.calls.add(call, first.unwrap_or(begin), begin));
         }
         self.observations = changes.observations;
@@ -185,6 +212,21 @@ impl Deduplication {
         self.admitted.add(changes.holders);
         Ok(verdict)
     }
+}
+
+/// Among several messages that a session has stored, some may have been duplicates whose answer had to wait.
+fn verdict_on_stored(publish: &Publish, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> Verdict {
+    let mut verdict = Verdict::only(Ok(receipt_of_stored(looked_up, known)));
+    let is_known_call = call_of(publish, known).is_some_and(|call| is_remembered(call, known));
+    if let Some(machine) = publish.given.machine.filter(|_| looked_up.len() > 1 && !is_known_call) {
+        let messages = looked_up.iter().flatten();
+        let answers = messages.flat_map(|message| message.first.iter().chain(&message.second));
+        for row in answers.filter_map(|answer| answer.row) {
+            let originals = held_originals(Seq::new(row.seq), machine, known.state, known.dispatcher);
+            verdict.held.extend(originals);
+        }
+    }
+    verdict
 }
 
 /// For a publish that its session has stored: only its answer was lost. Of several messages nobody knows any more

@@ -3,27 +3,29 @@
 //! A resend drops a message only if the topic has had the same one, or if the cluster had ignored it the first time.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::forward::FirstVerdict;
 use nsquorum_api::{Id, Timestamp};
-use nsquorum_ids::{Gap, Mark, Original};
+use nsquorum_ids::{FeatureLevel, Gap, LogIndex, Mark, Original};
 use nsquorum_keys::Caution;
 use nsquorum_storage::KeyRow;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
-    Channel, DedupConflict, Event, Key, KeyError, KeyFault, Keys, LogTime, MessageIds, NewMessage, NewestAccepted, Seq,
+    DedupConflict, Event, Key, KeyError, KeyFault, Keys, LogTime, MessageIds, NewMessage, NewestAccepted, Seq,
     SeqRange, SeqSet, TopicState,
 };
 
 use super::admitted_keys::{AdmittedKeys, Holder};
+use super::held_duplicates::{held_originals, is_due, may_be_claimed};
 use crate::forwarding_state::forward_requests::{Forwarded, ForwardedSource};
 use crate::publishing::publish::{BadMessage, ForwardRefusal, PublishError, PublishResult, Receipt};
 use crate::statistics::figures::Incident;
 use crate::statistics::stats::KeyCounts;
-use crate::topic_leader::delivery::Channels;
-use crate::topic_leader::pipeline::Verdict;
+use crate::topic_leader::delivery::Dispatcher;
+use crate::topic_leader::pipeline::{HeldOriginal, Verdict};
 use crate::topic_leader::reads::{IndexAnswer, KeysOfMessage, PublishKeys, ReadError, Unkeyed, is_same};
 
 /// What a leader tells operators of its verdicts.
@@ -32,17 +34,16 @@ pub(in crate::topic_leader) struct Observations {
     pub(in crate::topic_leader) counts: KeyCounts,
     /// The last message that was stored with a doubtful key.
     pub(in crate::topic_leader) doubtful: Option<Incident>,
-    /// The last forwarded deferred duplicate of a message that was due. Some frameworks retry so, and then finish it.
-    pub(in crate::topic_leader) dropped_retry: Option<Incident>,
 }
 
 /// What a verdict reads of the topic.
 #[derive(Debug)]
 pub(super) struct PublishInputs<'a> {
     pub(in crate::topic_leader) state: &'a TopicState,
-    pub(in crate::topic_leader) channels: &'a Channels,
-    /// Whether nodes have yet to tell a new leader what their consumers hold.
-    pub(super) awaits_claims: bool,
+    pub(super) dispatcher: &'a Dispatcher,
+    pub(super) feature_level: FeatureLevel,
+    /// When the lookup began, earlier entries might have been deleted.
+    pub(super) first_needed_entry: LogIndex,
     pub(in crate::topic_leader) ids: &'a MessageIds,
     pub(super) gaps: &'a [Gap],
     /// Of the kept log, now.
@@ -59,10 +60,17 @@ impl PublishInputs<'_> {
         Id(self.ids.of(seq))
     }
 
-    /// A row counts while its message is kept and not released.
+    /// A row counts while its message is kept or pending, and not released.
     fn seq_if_kept(&self, row: KeyRow) -> Option<Seq> {
         let seq = Seq::new(row.seq);
-        (seq >= self.state.kept_from() && !self.state.queue.released().contains(seq)).then_some(seq)
+        let is_kept = seq >= self.state.kept_from() || self.is_pending(row);
+        (is_kept && !self.state.queue.released().contains(seq)).then_some(seq)
+    }
+
+    /// Whether the row's key outlasts the dedup window, because its message is not finished.
+    fn is_pending(&self, row: KeyRow) -> bool {
+        let is_readable = self.state.has_unclaimed() && row.index >= self.first_needed_entry;
+        is_readable && self.state.queue.is_pending(Seq::new(row.seq))
     }
 
     fn is_from_backup(&self, seq: Seq) -> bool {
@@ -115,7 +123,9 @@ pub(super) struct VerdictDraft<'a> {
     keys: Vec<Option<Keys>>,
     events: Vec<Event>,
     duplicates: u32,
-    is_forwarded: bool,
+    /// The producer's machine, and the originals of its duplicates that a consumer there may hold.
+    machine: Option<IpAddr>,
+    held: Vec<HeldOriginal>,
     is_from_keeping_host: bool,
     changes: Changes,
 }
@@ -135,6 +145,7 @@ impl<'a> VerdictDraft<'a> {
         admitted: &'a AdmittedKeys,
         begin: Seq,
         observations: Observations,
+        machine: Option<IpAddr>,
     ) -> Self {
         Self {
             known,
@@ -144,7 +155,8 @@ impl<'a> VerdictDraft<'a> {
             keys: Vec::new(),
             events: Vec::new(),
             duplicates: 0,
-            is_forwarded: false,
+            machine,
+            held: Vec::new(),
             is_from_keeping_host: false,
             changes: Changes {
                 holders: BTreeMap::new(),
@@ -187,7 +199,14 @@ impl<'a> VerdictDraft<'a> {
                 Fate::Duplicate(seq) | Fate::Ignored(seq) if message.defer_ms > 0 && self.may_be_held(seq) => {
                     return Ok(Err(PublishError::DuplicateInFlight(self.known.id(seq))));
                 }
-                Fate::Stored(seq) | Fate::Duplicate(seq) | Fate::Ignored(seq) => _ = first.get_or_insert(seq),
+                Fate::Duplicate(seq) | Fate::Ignored(seq) => {
+                    first.get_or_insert(seq);
+                    if let Some(machine) = self.machine {
+                        let originals = held_originals(seq, machine, self.known.state, self.known.dispatcher);
+                        self.held.extend(originals);
+                    }
+                }
+                Fate::Stored(seq) => _ = first.get_or_insert(seq),
                 // The key's holder is in this same publish, so its id will never exist.
                 Fate::Refused(PublishError::KeyReused(id)) if id >= self.known.id(self.begin) => {
                     return Ok(Err(refusal(index, PublishError::KeyReusedWithin, String::new())));
@@ -212,7 +231,6 @@ impl<'a> VerdictDraft<'a> {
         looked_up: PublishKeys,
         forwarded: &Forwarded,
     ) -> Result<PublishResult, Arc<ReadError>> {
-        self.is_forwarded = true;
         self.is_from_keeping_host = forwarded.mark.is_some();
         // The sender must resend first, or these messages would overtake the lost ones.
         if let Some(gap) = self.gap_of(forwarded) {
@@ -264,7 +282,7 @@ impl<'a> VerdictDraft<'a> {
                     ignored.push(number);
                     originals.push(original(seq));
                 }
-                Fate::Refused(why) if why.is_of_message() => {
+                Fate::Refused(why) if why.is_of_message() || matches!(why, PublishError::DuplicateInFlight(_)) => {
                     refused.push(ForwardRefusal { number, why });
                     self.keys.push(None);
                     continue;
@@ -324,7 +342,7 @@ impl<'a> VerdictDraft<'a> {
             .original
             .and_then(|id| state.queue.seq_in_log(id, self.known.ids));
         if let Some(seq) = original.filter(|seq| *seq < state.kept_from()) {
-            return Ok(self.duplicate(message, seq));
+            return Ok(self.duplicate(seq));
         }
         // Without timestamps, nothing tells a retry from the key's next use. The host keeps it as a dead letter.
         let lacks_timestamp = !source.is_resent && source.first_verdict == FirstVerdict::Stored;
@@ -338,7 +356,25 @@ impl<'a> VerdictDraft<'a> {
                 }
             }
         }
+        // Some frameworks retry by a deferred publish. It can arrive after the `FIN` of its original, so it is enough
+        // that the original is due. The host keeps it as a dead letter.
+        if message.defer_ms > 0 && !source.is_resent && source.original.is_none() {
+            for lookup in [&looked_up.second, &looked_up.first] {
+                if let Some(earlier) = self.earlier(lookup.as_ref(), message, &looked_up)
+                    && self.is_dropped_for(&earlier)
+                    && is_due(earlier.seq, state)
+                {
+                    return Ok(Fate::Refused(PublishError::DuplicateInFlight(
+                        self.known.id(earlier.seq),
+                    )));
+                }
+            }
+        }
         self.judge_message(message, looked_up)
+    }
+
+    fn is_dropped_for(&self, earlier: &Earlier) -> bool {
+        matches!(earlier.is_same, Ok(true)) || self.known.state.settings().dedup_conflict() == DedupConflict::Ignore
     }
 
     /// How far the topic has come with the messages that were judged so far.
@@ -356,6 +392,7 @@ impl<'a> VerdictDraft<'a> {
             keys: self.keys,
             events: self.events,
             result: Ok(receipt),
+            held: self.held,
         };
         (verdict, self.changes)
     }
@@ -368,7 +405,7 @@ impl<'a> VerdictDraft<'a> {
         if let Some(earlier) = &under_second
             && earlier.is_same.clone()?
         {
-            return Ok(self.duplicate(message, earlier.seq));
+            return Ok(self.duplicate(earlier.seq));
         }
         let Some(earlier) = self.earlier(looked_up.first.as_ref(), message, &looked_up) else {
             if self.is_key_used_again_since(message, &looked_up) {
@@ -386,11 +423,11 @@ impl<'a> VerdictDraft<'a> {
         Ok(match on_conflict {
             DedupConflict::Ignore if matches!(earlier.is_same, Ok(false)) => {
                 self.changes.observations.counts.ignored_conflicts += 1;
-                self.drop_duplicate(message, earlier.seq);
+                self.drop_duplicate();
                 Fate::Ignored(earlier.seq)
             }
-            DedupConflict::Ignore => self.duplicate(message, earlier.seq),
-            _ if earlier.is_same? => self.duplicate(message, earlier.seq),
+            DedupConflict::Ignore => self.duplicate(earlier.seq),
+            _ if earlier.is_same? => self.duplicate(earlier.seq),
             DedupConflict::Refuse => Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq))),
             DedupConflict::Store => {
                 looked_up.first = looked_up.second.take();
@@ -457,7 +494,8 @@ impl<'a> VerdictDraft<'a> {
                 is_resent: lookup.is_resent,
             },
         };
-        if !self.known.is_within_window(distance) {
+        let is_pending = timestamp.is_none() && lookup.row.is_some_and(|row| self.known.is_pending(row));
+        if !self.known.is_within_window(distance) && !is_pending {
             // Any publisher can claim an old timestamp, so that gives no second body to a key that is in force.
             let is_in_force = timestamp.is_some_and(|at| at > message.published_at && self.known.is_recent(at));
             return (is_in_force && !matches!(earlier.is_same, Ok(true))).then_some(earlier);
@@ -530,34 +568,28 @@ impl<'a> VerdictDraft<'a> {
         Fate::Stored(seq)
     }
 
-    fn duplicate(&mut self, message: &NewMessage, seq: Seq) -> Fate {
-        self.drop_duplicate(message, seq);
+    fn duplicate(&mut self, seq: Seq) -> Fate {
+        self.drop_duplicate();
         Fate::Duplicate(seq)
     }
 
-    fn drop_duplicate(&mut self, message: &NewMessage, seq: Seq) {
-        // A forwarded publish can arrive after the `FIN` of its original, so it is enough that the original is due.
-        if self.is_forwarded && message.defer_ms > 0 && self.is_due(seq) {
-            self.changes.observations.dropped_retry = Some(self.incident(message, seq));
-        }
+    fn drop_duplicate(&mut self) {
         self.changes.observations.counts.duplicates += 1;
         self.duplicates = self.duplicates.saturating_add(1);
         self.keys.push(None);
     }
 
-    fn is_due(&self, seq: Seq) -> bool {
-        let state = self.known.state;
-        seq < state.readable_end() && state.queue.deferrals.due_of(seq).is_none()
-    }
-
-    /// Whether a consumer may be about to finish the message. Over HTTP a finish counts after its lease has ended, too.
+    /// Whether a consumer on any machine may be about to finish the message. Over HTTP a finish counts after its
+    /// lease has ended, too.
     fn may_be_held(&self, seq: Seq) -> bool {
-        self.known.channels.iter().any(|(id, served)| {
-            let unfinished = self.known.state.channel(id).filter(|channel| !channel.is_finished(seq));
-            let may_finish_late = |channel: &Channel| channel.rules().http_receive && channel.exception(seq).is_some();
-            served.in_flight.contains_key(&seq)
-                || unfinished
-                    .is_some_and(|channel| self.is_due(seq) && (self.known.awaits_claims || may_finish_late(channel)))
+        let PublishInputs { state, dispatcher, .. } = self.known;
+        dispatcher.channels().iter().any(|(id, served)| {
+            let Some(channel) = state.channel(id).filter(|channel| !channel.is_finished(seq)) else {
+                return false;
+            };
+            let has_timed_out = channel.exception(seq).is_some_and(|exception| exception.is_suspect);
+            let may_finish_late = has_timed_out && served.pollers.has_had_any();
+            served.in_flight.contains_key(&seq) || may_finish_late || may_be_claimed(seq, state, dispatcher)
         })
     }
 

@@ -7,7 +7,7 @@ use nsquorum_storage::{KeyRow, StorageError};
 use nsquorum_topic::{ChannelIncarnation, MessageView, Seq, TopicState};
 
 use super::history_read::HistoryRead;
-use super::key_lookup::{KeyLookup, PublishKeys};
+use super::key_lookup::{KeyLookup, PublishKeys, row_of_any};
 use super::log_part::{
     Fetched, LogPart, LogPosition, READ_BYTES_MAX, ReadError, ReadPosition, Source, missing, read, read_again, step,
 };
@@ -185,8 +185,8 @@ impl ReaderJob {
             }
             Self::LookUpKey { operation, key, .. } => ReadResult::Key {
                 operation: *operation,
-                row: match log.key(key) {
-                    Ok(None) => log.key(&key_as_printed(&String::from_utf8_lossy(key))),
+                row: match row_of_any(key, log) {
+                    Ok(None) => row_of_any(&key_as_printed(&String::from_utf8_lossy(key)), log),
                     row => row,
                 },
             },

@@ -84,6 +84,8 @@ pub(crate) struct KeyLookup {
     pub(in crate::topic_leader) has_second_keys: bool,
     /// No message from this number on was resent.
     pub(in crate::topic_leader) resent_end: Seq,
+    /// If messages were written into the log again: all of them lie below this number.
+    pub(in crate::topic_leader) rewritten_end: Option<Seq>,
     pub(in crate::topic_leader) last_batch: LastBatch,
     pub(in crate::topic_leader) cache: ReadCache,
 }
@@ -111,7 +113,7 @@ impl KeyLookup {
         let mut looked_up = Vec::with_capacity(self.publishes.len());
         for publish in &self.publishes {
             let mut messages = self.find_keys(publish);
-            match look_up(&mut messages, log, source)? {
+            match look_up(&mut messages, self.rewritten_end, log, source)? {
                 Ok(()) => looked_up.push(messages),
                 Err(error) if looked_up.is_empty() => return Some(Err(error)),
                 Err(_) => break,
@@ -218,11 +220,14 @@ impl KeyLookup {
         }
         for (index, alike) in by_entry {
             let batch = self.last_batch.read(log, source, index, &self.cache)?.map_err(Arc::new);
+            let retained = batch.iter().flat_map(BatchView::retained);
+            let rewritten = BTreeMap::from_iter(retained.map(|message| (message.seq, MessageView::from(message))));
             for comparison in alike {
                 let seq = comparison.stored;
                 let lookup = comparison.lookup;
                 lookup.is_same = batch.as_ref().map_err(Arc::clone).and_then(|batch| {
                     let stored = message_of(batch, seq)
+                        .or_else(|| rewritten.get(&seq).cloned())
                         .filter(MessageView::is_intact)
                         .ok_or_else(|| missing(seq, index.next()))?;
                     lookup.is_resent = seq < self.resent_end && is_resent_in(batch, seq);
@@ -297,19 +302,46 @@ fn is_resent_in(batch: &BatchView, seq: Seq) -> bool {
 }
 
 /// Finds the rows of all keys. `None` if the disk is needed.
-fn look_up(messages: &mut PublishKeys, log: &dyn TopicLog, source: Source) -> Option<Result<(), StorageError>> {
+fn look_up(
+    messages: &mut PublishKeys,
+    rewritten_end: Option<Seq>,
+    log: &dyn TopicLog,
+    source: Source,
+) -> Option<Result<(), StorageError>> {
     for looked_up in messages.iter_mut().flatten() {
         for lookup in looked_up.first.iter_mut().chain(&mut looked_up.second) {
-            lookup.row = match source {
-                Source::Memory => log.key_cached(lookup.key.bytes())?,
-                Source::Disk => match log.key(lookup.key.bytes()) {
-                    Ok(row) => row,
-                    Err(error) => return Some(Err(error)),
-                },
+            lookup.row = match row_of(&lookup.key, rewritten_end, log, source)? {
+                Ok(row) => row,
+                Err(error) => return Some(Err(error)),
             };
         }
     }
     Some(Ok(()))
+}
+
+/// The row of the newest message with this key, in the newest entry that has that message.
+fn row_of(
+    key: &Key,
+    rewritten_end: Option<Seq>,
+    log: &dyn TopicLog,
+    source: Source,
+) -> Option<Result<Option<KeyRow>, StorageError>> {
+    let read = |key: &Key| match source {
+        Source::Memory => log.key_cached(key.bytes()).map(Ok),
+        Source::Disk => Some(log.key(key.bytes())),
+    };
+    let first = match read(key)? {
+        Ok(first) if rewritten_end.is_some_and(|end| first.is_none_or(|row| row.seq < end.get())) => first,
+        result => return Some(result),
+    };
+    let newest = |again: Option<KeyRow>| first.into_iter().chain(again).max_by_key(|row| (row.seq, row.index));
+    Some(read(&key.of_rewritten())?.map(newest))
+}
+
+/// The same for a key that an operator has typed, from the disk.
+pub(super) fn row_of_any(key: &[u8], log: &dyn TopicLog) -> Result<Option<KeyRow>, StorageError> {
+    let found = Key::fitted(key).and_then(|key| row_of(&key, Some(Seq::new(u64::MAX)), log, Source::Disk));
+    found.unwrap_or(Ok(None))
 }
 
 /// At a forwarding node: the keys as they were given. It refuses none, and drops none, since the rules are unknown.

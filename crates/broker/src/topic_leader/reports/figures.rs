@@ -22,7 +22,8 @@ impl Reports<'_> {
     pub(in crate::topic_leader) fn figures(&self, now: Monotonic, wall: WallTime, with_holders: bool) -> TopicFigures {
         let (state, stats) = (&self.topic.state, self.stats(None, None, now));
         let of_channel = |stats| self.channel_figures(stats, (now, wall), with_holders);
-        let first_held = Seq::new(state.next_seq().get() - stats.depth);
+        let backlog = state.queue.unclaimed.backlog();
+        let first_held = backlog.first().unwrap_or(state.readable_end());
         let is_needed = state.purge_index() < self.topic.applied_end;
         let mut key_rules = state
             .settings()
@@ -47,13 +48,11 @@ impl Reports<'_> {
                 _ => state.needed_bytes(),
             },
             max_bytes: state.settings().max_bytes(),
-            outlives_key: self.outlives_key(),
             entries: self.topic.applied_end.get().saturating_sub(state.purge_index().get()),
             duplicates: stats.keys.map(|keys| keys.duplicates),
             ignored_conflicts: stats.keys.map_or(0, |keys| keys.ignored_conflicts),
             doubtful_key: self.publishing.observations().doubtful,
             joined_key_rule: key_rules.find(|rule| rule.looks_like_two()).map(ToString::to_string),
-            dropped_retry: self.publishing.observations().dropped_retry,
             key_faults: self.key_faults(),
             forwarding_failure: self.outbox.failure(now, wall),
             has_outbox: state.has_runs() && state.channel_by_name(&forward_channel()).is_some(),
@@ -84,7 +83,9 @@ impl Reports<'_> {
             .max_in_flight
             .is_some_and(|max| stats.in_flight_count >= max.into());
         let failed = channel.exceptions().next();
-        let schedule = rules.retry.or(rules.http_receive.then_some(RetrySchedule::OVER_HTTP));
+        let schedule = rules
+            .retry
+            .or(served.pollers.has_had_any().then_some(RetrySchedule::OVER_HTTP));
         // No schedule ever ends such a wait.
         let is_put_back = failed.is_some_and(|(_, exception)| exception.put_backs > 0);
         let behind_failed = channel
@@ -122,7 +123,7 @@ impl Reports<'_> {
             has_schedule: schedule.is_some() && !is_put_back,
             attempts_seconds: schedule
                 .zip(rules.max_attempts)
-                .filter(|_| rules.http_receive)
+                .filter(|_| served.pollers.has_had_any())
                 .map(|(schedule, limit)| schedule.seconds_until(limit)),
             is_limited: stats.depth > stats.blocked_count.unwrap_or(0)
                 && (is_at_limit || rules.rate.and(served.pace.resumes_at).is_some()),
@@ -149,22 +150,6 @@ impl Reports<'_> {
             last_cause: last.to_string(),
             last_at: Timestamp(faults.last_at().get()),
         })
-    }
-
-    /// Looks at the unfinished message that is due last.
-    fn outlives_key(&self) -> bool {
-        let state = &self.topic.state;
-        if state.settings().dedup_key().is_none() {
-            return false;
-        }
-        let window = state.settings().dedup_window();
-        let Some(kept) = state.queue.kept() else {
-            return false;
-        };
-        let mut latest = state.queue.deferrals.due().rev().take(LOOKED_AT_MAX);
-        latest
-            .find(|(_, seq)| state.channels().any(|channel| !channel.is_finished(*seq)))
-            .is_some_and(|(due, seq)| seq < kept.expired_below(window, due))
     }
 
     fn holders(&self, served: &ServedChannel) -> Vec<Holder> {

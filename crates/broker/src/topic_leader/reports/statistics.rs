@@ -51,10 +51,7 @@ impl Reports<'_> {
         stats.message_count = state.message_count();
         stats.message_bytes = state.message_bytes();
         stats.paused = state.queue.paused_at().is_some();
-        stats.depth = match state.channels().next() {
-            None => state.next_seq().get() - state.queue.purge_floor().get(),
-            Some(_) => state.next_seq().get() - state.readable_end().get(),
-        };
+        stats.depth = state.next_seq().get() - state.readable_end().get() + state.queue.unclaimed.backlog().len();
         for channel in state.channels() {
             if only.is_some_and(|only| only != channel.name()) {
                 continue;

@@ -7,6 +7,7 @@
 //!   knows how much that frees, [`rewrite`] whether it pays, and [`size_limit`] whether it makes room below
 //!   `max_bytes`.
 //! - [`sweeping`] has that done by time, for `--erase-within`. [`ageing`] keeps restarts from delaying expiry.
+//! - [`unclaimed`] bounds what only ephemeral channels have got.
 
 mod ageing;
 mod compaction;
@@ -15,6 +16,7 @@ mod log_sizes;
 mod rewrite;
 mod size_limit;
 mod sweeping;
+mod unclaimed;
 
 use std::ops::ControlFlow;
 
@@ -27,6 +29,7 @@ use self::compaction::{Compaction, NextStep};
 use self::expiry::Expiry;
 use self::log_sizes::LogBytes;
 use self::sweeping::Sweeping;
+use self::unclaimed::UnclaimedBound;
 use super::outputs::{LeaderOutput, LeadershipEnd};
 use super::reads::{FetchResult, Fetcher, ReadFailure};
 use super::served_topic::ServedTopic;
@@ -39,6 +42,7 @@ pub(super) struct Retention {
     expiry: Expiry,
     sweeping: Sweeping,
     ageing: Ageing,
+    unclaimed: UnclaimedBound,
 }
 
 impl Retention {
@@ -48,6 +52,7 @@ impl Retention {
             expiry: Expiry::default(),
             sweeping: Sweeping::new(limits.erase_within),
             ageing: Ageing::new(state, limits.erase_within),
+            unclaimed: UnclaimedBound::default(),
         }
     }
 
@@ -64,6 +69,7 @@ impl Retention {
     }
 
     pub(super) fn step(&mut self, shared: &mut Shared<'_>, now: Monotonic) {
+        self.unclaimed.step(shared, now);
         self.sweeping.step(&mut self.compaction, shared, now);
         self.compact(shared, now);
         self.ageing.step(shared, now);
@@ -76,6 +82,7 @@ impl Retention {
             self.expiry.due_at(topic),
             self.sweeping.due_at(topic),
             self.ageing.due_at(topic),
+            self.unclaimed.due_at(topic),
         ]
         .into_iter()
         .flatten()

@@ -69,8 +69,12 @@ fn end_before_backlog(state: &TopicState) -> Option<Seq> {
     Some(end.max(state.original_from()).min(retainable_end))
 }
 
-/// The first message after everything that the slowest channel has finished.
+/// The first message after everything that the slowest channel has finished. Watched messages count as a backlog.
 pub(super) fn backlog_begin(state: &TopicState) -> Option<Seq> {
     let begin = |channel: &Channel| channel.finished_above_floor_last().map_or(channel.floor(), Seq::next);
-    state.channels().map(begin).min()
+    state
+        .channels()
+        .map(begin)
+        .chain(state.queue.unclaimed.watched().first())
+        .min()
 }

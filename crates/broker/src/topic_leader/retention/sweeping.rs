@@ -16,7 +16,7 @@ use crate::topic_leader::pipeline::CommandResult;
 use crate::topic_leader::served_topic::ServedTopic;
 use crate::topic_leader::shared::Shared;
 
-const SWEEPS_PER_DEADLINE: u32 = 8;
+pub(super) const SWEEPS_PER_DEADLINE: u32 = 8;
 const LOOKS_PER_SWEEP: u32 = 16;
 /// A message is written into the write-ahead log and into a blob file, and half of the room is to stay free.
 const ROOM_PER_WRITTEN_BYTE: u64 = 4;

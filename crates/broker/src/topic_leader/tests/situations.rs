@@ -492,7 +492,10 @@ fn the_last_space_is_for_what_frees_some() {
     rest(&mut history);
     let state = &history.group.state;
     assert_eq!((state.message_count(), state.channels().len()), (1, 2));
-    assert_eq!(state.queue.purge_floor(), state.next_seq(), "nothing is kept any more");
+    assert!(
+        state.channels().any(|channel| channel.finish_count() == 1),
+        "the FIN is stored"
+    );
     assert_eq!(history.publishers.refused.len(), 1);
     history.space = SpaceState::Ok;
     publish(&mut history, 1);
@@ -1030,6 +1033,9 @@ fn a_deferred_message_that_was_not_read_past_keeps_its_place() {
     history.ready(id, 9);
     history.settle();
     assert_eq!(take(&mut history, id), [2, 4]);
+    let event = history.consumers.get_mut(&id).expect("a consumer").finish(Seq::new(2));
+    history.lease_events(vec![event]);
+    rest(&mut history);
     // Nobody had read past this one.
     let archive = subscribe(&mut history, "archive", 0);
     publish_deferred(&mut history, 1, 1_000);

@@ -116,7 +116,7 @@ async fn messages_for_one_channel_need_it_and_a_topic_that_flows() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_channel_gets_what_accumulated_and_a_later_one_does_not() {
+async fn a_second_channel_gets_what_accumulated_too_while_nothing_is_finished() {
     let node = Node::start(&store(), 1).await;
     node.publish(&["a", "b"]).await;
     assert_eq!(node.stats().await.depth, 2);
@@ -124,7 +124,7 @@ async fn the_first_channel_gets_what_accumulated_and_a_later_one_does_not() {
     assert_eq!(first.take(2).await.len(), 2);
     let mut second = node.subscribe("second", 10).await;
     node.publish(&["c"]).await;
-    assert_eq!(second.take(1).await, [(3, 1, "c".to_owned())]);
+    assert!(second.take(3).await.iter().map(|(seq, ..)| *seq).eq(1..=3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -155,6 +155,9 @@ async fn keys_are_known_after_a_restart_however_long_the_node_was_down() {
         receipt(&node, r#"{"number":7}"#).await,
         Err(PublishError::KeyReused(Id(7)))
     );
+    node.administer(nsquorum_broker::TopicChange::EmptyTopic)
+        .await
+        .expect("emptied");
     sleep(Duration::from_secs(61)).await;
     assert_eq!(receipt(&node, &invoice(7)).await, checked(21, 0));
 }

@@ -45,6 +45,7 @@ fn the_next_leader_knows_a_click_and_a_request() {
         let (mut cluster, leader, followers) = configured("protect=off").await;
         let once = ChangeOptions {
             request: Some(7),
+            nsqadmin_nodes: 1,
             ..ChangeOptions::OF_NSQD
         };
         cluster.publish(leader, &["a", "b"]).await.unwrap();
@@ -53,7 +54,7 @@ fn the_next_leader_knows_a_click_and_a_request() {
             .await;
         cluster.publish(leader, &["c"]).await.unwrap();
         cluster.kill(leader);
-        cluster.administer(followers[1], TopicChange::EmptyTopic).await.unwrap();
+        cluster.click(followers[1], TopicChange::EmptyTopic).await.unwrap();
         let again = cluster
             .change(followers[0], on_topic(TopicChange::EmptyTopic), once)
             .await;

@@ -225,6 +225,27 @@ impl TestCluster {
             .map_err(|error| error.code)
     }
 
+    /// From now on lookups list every node.
+    pub(crate) async fn announce(&self) {
+        for node in self.nodes.values() {
+            within(node.cluster.announce(nsquorum_broker::NodeDescription::default()))
+                .await
+                .expect("announced");
+        }
+    }
+
+    /// One of the requests of a click in nsqadmin.
+    pub(crate) async fn click(&self, node: NodeId, action: TopicChange) -> Result<(), ErrorCode> {
+        let options = nsquorum_api::ChangeOptions {
+            nsqadmin_nodes: 1,
+            ..nsquorum_api::ChangeOptions::OF_NSQD
+        };
+        let changed = self.nodes[&node]
+            .broker
+            .change(nsquorum_api::Change::Topic(topic(), action), options);
+        within(changed).await.map(drop).map_err(|error| error.code)
+    }
+
     pub(crate) async fn change(
         &self,
         node: NodeId,

@@ -259,7 +259,7 @@ fn a_leader_with_damaged_data_is_a_pause() {
 
 /// What one click makes a tool ask of every node.
 #[test]
-fn what_is_asked_of_every_node_is_done_once() {
+fn what_nsqadmin_asks_of_every_node_is_done_once() {
     in_virtual_time(async {
         let cluster = TestCluster::start().await;
         let channel = cluster::name("ledger");
@@ -267,14 +267,14 @@ fn what_is_asked_of_every_node_is_done_once() {
             move |stats: &nsquorum_broker::TopicStats| stats.channels.first().map(|of| of.depth) == Some(depth)
         };
         cluster
-            .administer(NODES[0], TopicChange::CreateChannel(channel.clone()))
+            .click(NODES[0], TopicChange::CreateChannel(channel.clone()))
             .await
             .expect("created");
         cluster.publish(NODES[0], &["before the click"]).await.expect("stored");
         cluster.wait_for_stats(depth(1)).await;
         for (posted, node) in NODES.into_iter().enumerate() {
             cluster
-                .administer(node, TopicChange::EmptyChannel(channel.clone()))
+                .click(node, TopicChange::EmptyChannel(channel.clone()))
                 .await
                 .expect("200");
             cluster.wait_for_stats(depth(posted as u64)).await;
@@ -283,50 +283,62 @@ fn what_is_asked_of_every_node_is_done_once() {
         }
         // The same node means it.
         cluster
-            .administer(NODES[0], TopicChange::EmptyChannel(channel.clone()))
+            .click(NODES[0], TopicChange::EmptyChannel(channel.clone()))
             .await
             .expect("200");
         cluster.wait_for_stats(depth(0)).await;
 
         cluster.publish(NODES[0], &["before the click"]).await.expect("stored");
         cluster
-            .administer(NODES[0], TopicChange::DeleteChannel(channel.clone()))
+            .click(NODES[0], TopicChange::DeleteChannel(channel.clone()))
             .await
             .expect("200");
         cluster
-            .administer(NODES[1], TopicChange::DeleteChannel(channel.clone()))
+            .click(NODES[1], TopicChange::DeleteChannel(channel.clone()))
             .await
             .expect("200, and not 404");
         cluster
-            .administer(NODES[1], TopicChange::CreateChannel(channel.clone()))
+            .click(NODES[1], TopicChange::CreateChannel(channel.clone()))
             .await
             .expect("created");
         cluster.publish(NODES[0], &["after the click"]).await.expect("stored");
         cluster
-            .administer(NODES[2], TopicChange::DeleteChannel(channel))
+            .click(NODES[2], TopicChange::DeleteChannel(channel))
             .await
             .expect("200");
         cluster.wait_for_stats(depth(1)).await;
+    });
+}
 
-        // The topic is used again while the click is still being carried out.
-        for (posted, node) in NODES.into_iter().enumerate() {
-            cluster.administer(node, TopicChange::DeleteTopic).await.expect("200");
-            cluster.create_topic(node).await.expect("created");
-            cluster.publish(node, &["after the click"]).await.expect("stored");
-            cluster
-                .wait_for_stats(|stats| stats.message_count == posted as u64 + 1)
-                .await;
+#[test]
+fn no_empty_of_a_script_is_skipped() {
+    in_virtual_time(async {
+        let cluster = TestCluster::start().await;
+        for node in NODES {
+            cluster.publish(node, &["wrong payment"]).await.expect("stored");
+            cluster.administer(node, TopicChange::EmptyTopic).await.expect("200");
+            cluster.wait_for_stats(|stats| stats.depth == 0).await;
         }
-        let again = cluster.administer(NODES[0], TopicChange::DeleteTopic).await;
-        assert_eq!(
-            (again, cluster.has_topic(NODES[0])),
-            (Ok(()), false),
-            "the same node means it"
-        );
-        assert_eq!(
-            cluster.administer(NODES[0], TopicChange::DeleteTopic).await,
-            Err(ErrorCode::TopicNotFound)
-        );
+    });
+}
+
+#[test]
+fn nsqadmin_deletes_a_topic_only_by_asking_every_node() {
+    in_virtual_time(async {
+        let cluster = TestCluster::start().await;
+        cluster.announce().await;
+        cluster.publish(NODES[0], &["kept"]).await.expect("stored");
+        for node in NODES {
+            cluster.click(node, TopicChange::DeleteTopic).await.expect("200");
+            tokio::time::sleep(Duration::from_secs(11)).await;
+        }
+        for node in NODES {
+            cluster.wait_for_stats(|stats| stats.message_count == 1).await;
+            cluster.click(node, TopicChange::DeleteTopic).await.expect("200");
+        }
+        assert!(!cluster.has_topic(NODES[2]));
+        let again = cluster.administer(NODES[2], TopicChange::DeleteTopic).await;
+        assert_eq!(again, Err(ErrorCode::TopicNotFound));
     });
 }
 

@@ -45,6 +45,7 @@ pub(super) fn config() -> FrontendConfig {
     FrontendConfig {
         limits: Limits::default(),
         lease_max: Duration::from_mins(15),
+        delay_max: Duration::from_hours(1),
         features: ServerFeatures::default(),
         tls: None,
         tls_required: false,
@@ -82,6 +83,7 @@ impl Script {
 
     fn at(config: FrontendConfig, outages: Outages, now: Monotonic) -> Self {
         let client = ClientDescription {
+            machine: None,
             may_not_create: false,
             is_poll: false,
             client_id: "10.0.0.1".to_owned(),

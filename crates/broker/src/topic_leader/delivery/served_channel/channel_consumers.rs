@@ -7,6 +7,7 @@
 //! If the node is topology-aware, near consumers go before far ones: see [`crate::consuming::nearness`].
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use nsquorum_environment::Monotonic;
@@ -457,6 +458,10 @@ pub(in crate::topic_leader) struct NextConsumer<'a> {
 }
 
 impl NextConsumer<'_> {
+    pub(in crate::topic_leader) fn machine(&self) -> Option<IpAddr> {
+        self.consumer.options.client.machine
+    }
+
     pub(in crate::topic_leader) fn is_poll(&self) -> bool {
         self.consumer.options.client.is_poll
     }

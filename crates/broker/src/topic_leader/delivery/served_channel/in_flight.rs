@@ -1,6 +1,7 @@
 //! The messages of a channel that consumers hold.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use nsquorum_ids::Term;
 use nsquorum_topic::{Attempts, ChannelIncarnation, LogTime, Seq};
@@ -27,6 +28,8 @@ pub(in crate::topic_leader) struct InFlight {
     pub(in crate::topic_leader) is_doubtful: bool,
     /// This leader has delivered it to a poll over HTTP. A claim does not say that.
     pub(in crate::topic_leader) is_for_poll: bool,
+    /// Where its holder runs. `None` if an earlier leader delivered it, or the holder's node does not say.
+    pub(in crate::topic_leader) machine: Option<IpAddr>,
 }
 
 impl InFlight {
@@ -55,12 +58,18 @@ impl InFlight {
             defer_ms: 0,
             is_doubtful: false,
             is_for_poll: false,
+            machine: None,
         }
     }
 
     /// Whether its holder is known to be a worker over HTTP.
     pub(in crate::topic_leader) const fn is_http(&self) -> bool {
         self.is_for_poll || self.delivery & DeliveryToken::LEASED != 0
+    }
+
+    /// Whether its holder may run on this machine.
+    pub(in crate::topic_leader) fn may_be_on(&self, machine: IpAddr) -> bool {
+        self.machine.is_none_or(|own| own == machine)
     }
 
     /// How often the message was delivered before.

@@ -102,6 +102,24 @@ impl ServedChannel {
         }
     }
 
+    /// Given-up messages of an unordered channel were redriven. `leaving` is as for [`renew_queue`](Self::renew_queue).
+    pub(in crate::topic_leader) fn revive_given_up(
+        &mut self,
+        numbers: &SeqSet,
+        state: &TopicState,
+        leaving: impl Iterator<Item = Seq>,
+    ) {
+        // A late FIN may have finished one while it was in flight again, or still waited here.
+        for seq in numbers.iter() {
+            self.queue.take_away(seq, state);
+        }
+        let mut waiting = numbers.clone();
+        for seq in self.in_flight.keys().copied().chain(leaving) {
+            waiting.remove(seq);
+        }
+        self.queue.revive(&waiting);
+    }
+
     /// A message has died in the channel of which this is the view. It may still be here from an earlier death.
     pub(in crate::topic_leader) fn add_dead_letter(&mut self, seq: Seq, state: &TopicState) {
         self.queue.take_away(seq, state);

@@ -19,17 +19,21 @@ struct Poller {
 
 /// By `client_id`.
 #[derive(Debug, Default)]
-pub(in crate::topic_leader) struct Pollers(BTreeMap<Box<str>, Poller>);
+pub(in crate::topic_leader) struct Pollers {
+    listed: BTreeMap<Box<str>, Poller>,
+    has_had_any: bool,
+}
 
 impl Pollers {
     /// A poll has begun. Returns until when its worker is listed.
     pub(in crate::topic_leader) fn note(&mut self, name: &str, now: Monotonic, wall: WallTime) -> Monotonic {
         let listed_until = now + LISTED_FOR;
-        if let Some(poller) = self.0.get_mut(name) {
+        self.has_had_any = true;
+        if let Some(poller) = self.listed.get_mut(name) {
             poller.listed_until = listed_until;
-        } else if self.0.len() < LISTED_MAX {
+        } else if self.listed.len() < LISTED_MAX {
             let first_seen = wall;
-            self.0.insert(
+            self.listed.insert(
                 name.into(),
                 Poller {
                     first_seen,
@@ -42,16 +46,21 @@ impl Pollers {
 
     /// Forgets the silent ones. Returns when to do that again.
     pub(in crate::topic_leader) fn expire(&mut self, now: Monotonic) -> Option<Monotonic> {
-        self.0.retain(|_, poller| poller.listed_until > now);
-        let next = self.0.values().map(|poller| poller.listed_until).min()?;
+        self.listed.retain(|_, poller| poller.listed_until > now);
+        let next = self.listed.values().map(|poller| poller.listed_until).min()?;
         Some(next.max(now + EXPIRY_PAUSE_MIN))
     }
 
+    /// Whether a worker has polled the channel at this leader.
+    pub(in crate::topic_leader) const fn has_had_any(&self) -> bool {
+        self.has_had_any
+    }
+
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(Box::as_ref)
+        self.listed.keys().map(Box::as_ref)
     }
 
     pub(super) fn first_seen(&self, name: &str) -> Option<WallTime> {
-        self.0.get(name).map(|poller| poller.first_seen)
+        self.listed.get(name).map(|poller| poller.first_seen)
     }
 }

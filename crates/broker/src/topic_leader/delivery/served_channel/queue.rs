@@ -96,7 +96,18 @@ impl ChannelQueue {
             .dead_letters(channel)
             .map(|dead| dead.numbers().clone())
             .unwrap_or_default();
-        let mut exceptions: Vec<_> = channel.exceptions().collect();
+        // Redriven messages may be millions, and a set takes a few bytes for each.
+        let mut redriven = SeqSet::default();
+        let mut exceptions = Vec::new();
+        for (seq, exception) in channel.exceptions() {
+            if exception.attempts == Attempts::default() && exception.not_before.is_none() {
+                redriven.add(seq);
+            } else {
+                exceptions.push((seq, exception));
+            }
+        }
+        queue.set_aside.add_due(&redriven);
+        elsewhere.append(&redriven);
         exceptions.sort_by_key(|(seq, exception)| (exception.behind, *seq));
         for (seq, exception) in exceptions {
             elsewhere.add(seq);

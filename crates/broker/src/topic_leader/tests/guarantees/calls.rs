@@ -8,8 +8,8 @@ use crate::limits::shared_budget::{BudgetShare, SharedBudget};
 use crate::publishing::publish::{PublishError, PublishResult, Receipt};
 
 impl Rig {
-    fn call(&mut self, id: u128, repeat_ms: u32, words: &str) -> PublishResult {
-        self.given.call = Some(Call { id, repeat_ms });
+    pub(super) fn call(&mut self, id: u128, repeat_ms: u32, words: &str) -> PublishResult {
+        self.given.call = Some(Call::new(id, repeat_ms));
         // Far ahead, so that the call has not waited at its node.
         self.timestamp = 1 << 32;
         self.try_publish(words, 0)
@@ -30,7 +30,7 @@ fn a_repeat_stores_nothing_also_at_the_next_leader_and_another_call_does() {
 #[test]
 fn two_tries_in_the_pipeline_are_stored_once_although_a_proposal_is_refused() {
     let mut rig = Rig::new("");
-    rig.given.call = Some(Call { id: 1, repeat_ms: 0 });
+    rig.given.call = Some(Call::new(1, 0));
     rig.refusals = 1;
     let mut answers = [(); 2].map(|()| rig.start_publish("a", 0));
     rig.rest();
@@ -92,4 +92,42 @@ fn the_nodes_budget_bounds_the_ids_and_no_forgotten_call_is_stored_again() {
     }
     assert_eq!(rig.group.state.calls().count(), 3);
     assert_eq!(rig.call(1, 5, "m1"), Err(PublishError::CallForgotten));
+}
+
+#[test]
+fn a_written_key_lasts_for_hours_and_a_try_from_before_its_level_still_counts() {
+    let written = |id, request_id| {
+        Some(Call {
+            request_id: Some(request_id),
+            ..Call::new(id, 0)
+        })
+    };
+    let mut rig = Rig::new("");
+    rig.call(1, 0, "a").unwrap();
+    rig.given.call = written(1, 10);
+    assert_eq!(rig.try_publish("a", 0), checked(1, 1));
+    for request_id in [20, 21] {
+        rig.given.call = written(2, request_id);
+        rig.group.bodies.clear();
+        rig.publish("b");
+    }
+    rig.pass_ms(3_600_000);
+    assert_eq!(rig.try_publish("b", 0), checked(3, 1));
+    assert_eq!(rig.stored(), "a b b");
+}
+
+#[test]
+fn old_ids_make_room_when_the_node_is_short_of_it() {
+    let mut rig = Rig::new("");
+    rig.roles.set_calls_budget(SharedBudget::new(1000, 0));
+    rig.lead_again();
+    for id in 0..600 {
+        rig.call(id, 1, &format!("m{id}")).unwrap();
+    }
+    rig.pass_ms(60_000);
+    assert_eq!(rig.group.state.calls().count(), 600);
+    rig.pass_ms(70_000);
+    rig.pass_ms(70_000);
+    assert_eq!(rig.group.state.calls().count(), 300);
+    assert!(rig.group.state.calls().first_of(599).is_some());
 }

@@ -39,16 +39,16 @@ fn newest(number: u64) -> NewestAccepted {
 /// From a node that knows the newest accepted message.
 pub(super) fn start_forward(rig: &mut Rig, run: u64, first: u64, words: &str) -> oneshot::Receiver<PublishResult> {
     let known = rig.group.state.forwarded.newest(RunId::new(run)).unwrap_or_default();
-    start_naming(rig, known, run, first, words)
+    start_naming(rig, known, (run, first), words, 0)
 }
 
 /// One message for each word, numbered from `first`. Each has the rig's given keys.
 fn start_naming(
     rig: &mut Rig,
     named: NewestAccepted,
-    run: u64,
-    first: u64,
+    (run, first): (u64, u64),
     words: &str,
+    defer_ms: u32,
 ) -> oneshot::Receiver<PublishResult> {
     let given = std::mem::take(&mut rig.given);
     let is_resent = rig.promises.are_resent;
@@ -72,7 +72,7 @@ fn start_naming(
         sources: (first..).take(words.split(' ').count()).map(source).collect(),
     };
     rig.forwarding = Some(Forwarding::Inbound(Arc::new(forwarded)));
-    let answer = rig.start_publish(words, 0);
+    let answer = rig.start_publish(words, defer_ms);
     rig.forwarding = None;
     answer
 }
@@ -103,7 +103,7 @@ fn a_request_that_does_not_name_the_newest_message_stores_and_skips_nothing() {
         ..newest(2)
     };
     for named in [NewestAccepted::default(), newest(1), of_clone] {
-        let mut answer = start_naming(&mut rig, named, 7, 2, "x y");
+        let mut answer = start_naming(&mut rig, named, (7, 2), "x y", 0);
         rig.settle();
         assert_eq!(answer.try_recv(), Ok(Ok(Receipt::OtherNewest(newest(2)))));
     }
@@ -393,6 +393,7 @@ fn a_duplicate_stays_one_after_its_key_has_expired_unless_its_original_is_lost()
         assert_eq!(originals, [Original { number: 2, id: 1 }]);
     }
     restore_here(&mut rig);
+    rig.empty("billing");
     rig.pass_ms(3 * 3_600_000);
     assert!(rig.group.state.kept_from() > Seq::new(1));
     for (original, stored) in [(1, "a b"), (3, "a b a")] {
@@ -454,4 +455,18 @@ fn a_missing_witness_is_a_gap_unless_its_run_may_be_forgotten() {
         rig.promises.witness = Some(Witness { run: 7, number });
         assert_eq!(matches!(forward(&mut rig, 8, 1, "c"), Ok(Receipt::InGap(_))), is_lost);
     }
+}
+
+#[test]
+fn a_deferred_duplicate_of_a_due_message_is_left_to_its_host() {
+    let mut rig = Rig::new(DEDUP);
+    rig.publish("due");
+    rig.try_publish("waits", 60_000).unwrap();
+    let mut answer = start_naming(&mut rig, NewestAccepted::default(), (7, 1), "due waits", 500);
+    rig.settle();
+    let Ok(Ok(Receipt::Forwarded { refused, skipped, .. })) = answer.try_recv() else {
+        panic!("no receipt of a forwarded request");
+    };
+    let why = PublishError::DuplicateInFlight(Id(1));
+    assert_eq!((refused, skipped), (vec![ForwardRefusal { number: 1, why }], vec![2]));
 }

@@ -1,7 +1,6 @@
 //! What a client finishes at the sixth delivery stays among the dead letters.
 
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, Selection, TopicChange};
-use nsquorum_ids::FeatureLevel;
 use nsquorum_storage::SpaceState;
 
 use super::rig::{NOTHING, ORDER, REQ, Rig};
@@ -40,6 +39,30 @@ fn pass_traffic(rig: &mut Rig, worker: usize, count: usize) {
         rig.finish(worker, seq);
         rig.pass_ms(300);
     }
+}
+
+#[test]
+fn only_a_redrive_of_given_up_messages_takes_them() {
+    let mut rig = Rig::new("");
+    rig.publish("a b");
+    let worker = rig.subscribe("billing", 2);
+    give_up(&mut rig, worker, 1);
+    for _ in 0..4 {
+        rig.end(worker, 2, REQ);
+    }
+    rig.end(worker, 2, LeaseOutcome::GIVEN_UP);
+    let mut plain = |selection| {
+        let change = TopicChange::Redrive(channel("billing"), selection);
+        rig.change(change, ChangeOptions::default())
+    };
+    let effect = plain(Selection::All).unwrap();
+    assert_eq!((effect.count, effect.given_up), (Some(0), 2));
+    let refusal = plain(Selection::One(nsquorum_api::Id(1))).unwrap_err();
+    assert_eq!(refusal.code, ErrorCode::MessageNotFound);
+    assert!(refusal.detail.contains("--given-up"));
+    assert_eq!(rig.held(worker), NOTHING);
+    redrive(&mut rig, "billing", ChangeOptions::default()).unwrap();
+    assert_eq!(rig.drain(worker), [1, 2]);
 }
 
 #[test]
@@ -181,7 +204,8 @@ fn they_are_listed_counted_redriven_and_discarded_with_the_other_dead_letters() 
     assert_eq!(listed(&mut rig), [1, 2]);
     assert_eq!(rig.figures().channels[0].dead, 3);
     assert_eq!(rig.count("/channel/discard?channel=billing&count=1"), 1);
-    assert_eq!(rig.count("/channel/redrive?channel=billing"), 2);
+    assert_eq!(rig.count("/channel/redrive?channel=billing"), 1);
+    assert_eq!(rig.count("/channel/redrive?channel=billing&given_up=true"), 1);
     assert_eq!(rig.held(worker).len(), 2);
     assert_eq!(rig.figures().channels[0].dead, 0);
 }

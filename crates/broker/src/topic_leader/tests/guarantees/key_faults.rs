@@ -44,6 +44,7 @@ fn a_second_body_stays_known_when_the_first_has_expired() {
     rig.publish("a//1");
     rig.pass_ms(6000);
     rig.publish("a//2");
+    rig.empty("billing");
     rig.pass_ms(6000);
     assert_eq!(rig.try_publish("a//2", 0), checked(2, 1));
     assert_eq!(rig.try_publish("a//3", 0), checked(3, 0));

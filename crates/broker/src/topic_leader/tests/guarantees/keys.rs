@@ -8,6 +8,7 @@ use nsquorum_topic::SessionId;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::rig::{DEDUP, NOTHING, REQ, Rig, checked};
+use crate::consuming::leases::LeaseOutcome;
 use crate::publishing::publish::{PublishError, PublishResult};
 use crate::topic_leader::tests::group::OTHER;
 use crate::topic_shared::known_nodes::PeerLink;
@@ -338,6 +339,7 @@ fn an_unreadable_original_refuses_its_duplicate_until_its_key_has_expired() {
         answers.map(|mut answer| answer.try_recv().unwrap()),
         [Err(PublishError::Quarantined), checked(2, 0)]
     );
+    rig.empty("billing");
     rig.pass_ms(10_000);
     rig.group.bodies.clear();
     assert_eq!((rig.try_publish("a", 0), rig.unreadable), (checked(3, 0), 1));
@@ -369,7 +371,7 @@ fn a_release_frees_the_key_for_one_publish_which_comes_last() {
 }
 
 #[test]
-fn a_dead_letter_stays_in_its_view_if_its_key_expires_during_a_release() {
+fn the_key_of_a_dead_letter_is_released_although_its_window_ends_meanwhile() {
     let mut rig = Rig::new("dedup_key=body&dedup_window=8s&max_attempts=1");
     rig.publish("a");
     let worker = rig.subscribe("billing", 1);
@@ -391,9 +393,8 @@ fn a_dead_letter_stays_in_its_view_if_its_key_expires_during_a_release() {
             options,
         )
         .unwrap();
-    assert_eq!((effect.count, effect.channels.len()), (Some(0), 0));
-    let reader = rig.subscribe("billing.dead", 1);
-    assert_eq!(rig.drain(reader), [1]);
+    assert_eq!((effect.count, effect.channels.len()), (Some(1), 1));
+    assert!(rig.unfinished("billing.dead").is_empty());
 }
 
 #[test]
@@ -417,13 +418,15 @@ fn a_deferred_duplicate_fails_while_a_new_leader_does_not_know_who_holds_the_mes
 
 #[test]
 fn a_deferred_duplicate_fails_while_a_finish_over_http_could_come_late() {
-    let mut rig = Rig::new(&format!("{DEDUP}&http_receive=on"));
-    rig.publish("a");
-    let worker = rig.subscribe("billing", 1);
+    let mut rig = Rig::new(DEDUP);
+    rig.publish("a b");
+    rig.is_poll = true;
+    let worker = rig.subscribe("billing", 2);
     rig.ready(worker, 0);
-    rig.end(worker, 1, REQ);
-    rig.rest();
+    rig.end(worker, 1, LeaseOutcome::TimedOut);
+    rig.end(worker, 2, REQ);
     assert_eq!(rig.try_publish("a", 500), Err(PublishError::DuplicateInFlight(Id(1))));
+    assert_eq!(rig.try_publish("b", 500), checked(2, 1));
 }
 
 #[test]

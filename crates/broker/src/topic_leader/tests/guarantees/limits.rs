@@ -85,18 +85,12 @@ fn finished_messages_between_dead_letters_do_not_keep_a_topic_full() {
 }
 
 #[test]
-fn the_leader_holds_max_defer_and_sees_a_delay_that_outlives_its_key() {
+fn the_leader_holds_max_defer() {
     let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&max_defer=1m"));
     assert_eq!(
         [60_001, 60_000].map(|ms| rig.try_publish("a", ms)),
         [Err(PublishError::DeferTooLong), checked(1, 0)]
     );
-    assert!(!rig.figures().outlives_key);
-    rig.set("max_defer=");
-    rig.try_publish("b", 7_200_000).unwrap();
-    rig.try_publish("c", 7_300_000).unwrap();
-    rig.count("/channel/finish?channel=billing&id=0000000000000003");
-    assert!(rig.figures().outlives_key);
 }
 
 #[test]

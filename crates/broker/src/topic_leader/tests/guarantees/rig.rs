@@ -401,6 +401,7 @@ impl Rig {
             sample_rate,
             may_not_create: self.may_not_create,
             is_poll: self.is_poll,
+            machine: self.given.machine,
             ..ClientDescription::default()
         };
         self.request(ClientRequest::Subscribe(Subscribe {

@@ -96,7 +96,9 @@ fn the_preview_says_which_messages_new_channels_get() {
     rig.lead_again();
     rig.publish("a b");
     assert_eq!(preview(&mut rig, &["archive", "billing"]), (Some(2), 0));
-    rig.subscribe("billing", 0);
+    let worker = rig.subscribe("billing", 1);
+    assert_eq!(preview(&mut rig, &["archive", "billing"]), (Some(2), 0));
+    rig.finish(worker, 1);
     assert_eq!(preview(&mut rig, &["archive", "billing"]), (Some(0), 2));
     apply(&mut rig, set_up("json:/d", &["archive", "billing"])).expect("set up");
     assert_eq!(rig.unfinished("archive"), NOTHING);

@@ -1,0 +1,91 @@
+//! A consumer's own republish is never answered `OK` and dropped.
+
+use std::net::IpAddr;
+
+use nsquorum_api::Id;
+
+use super::rig::{DEDUP, REQ, Rig, checked};
+use crate::consuming::leases::LeaseOutcome;
+use crate::publishing::publish::PublishError;
+
+const WORKERS: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1)));
+const OUTBOX: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2)));
+const HELD: PublishError = PublishError::DuplicateInFlight(Id(1));
+
+/// A consumer on the producer's machine holds `a`.
+fn holding(settings: &str) -> (Rig, usize) {
+    let mut rig = Rig::new(&format!("{DEDUP}{settings}"));
+    rig.given.machine = WORKERS;
+    rig.publish("a");
+    let worker = rig.subscribe("billing", 1);
+    rig.connect();
+    (rig, worker)
+}
+
+#[test]
+fn the_answer_fails_before_the_publish_timeout_and_holds_up_no_other_publish() {
+    let (mut rig, _) = holding("");
+    let mut answer = rig.start_publish("a", 0);
+    let _first_connection = rig.connect();
+    assert_eq!(rig.try_publish("b", 0), checked(2, 0));
+    rig.pass_ms(3900);
+    assert!(answer.try_recv().is_err());
+    rig.pass_ms(200);
+    assert_eq!(answer.try_recv(), Ok(Err(HELD)));
+}
+
+#[test]
+fn the_answer_is_ok_when_the_consumer_has_ended_the_delivery_but_not_after_a_timeout() {
+    for (outcome, expected) in [
+        (LeaseOutcome::Finished, checked(1, 1)),
+        (REQ, checked(1, 1)),
+        (LeaseOutcome::TimedOut, Err(HELD)),
+    ] {
+        let (mut rig, worker) = holding("");
+        let mut answer = rig.start_publish("a", 0);
+        rig.ready(worker, 0);
+        rig.rest();
+        assert!(answer.try_recv().is_err());
+        rig.end(worker, 1, outcome);
+        rig.pass_ms(4100);
+        assert_eq!(answer.try_recv(), Ok(expected));
+    }
+}
+
+#[test]
+fn a_producer_on_another_machine_and_a_retry_of_the_first_call_do_not_wait() {
+    let (mut rig, _) = holding("");
+    rig.given.machine = OUTBOX;
+    assert_eq!(rig.try_publish("a", 0), checked(1, 1));
+
+    let mut rig = Rig::new(DEDUP);
+    rig.given.machine = WORKERS;
+    rig.call(7, 0, "a").unwrap();
+    rig.subscribe("billing", 1);
+    assert_eq!(rig.call(7, 50, "a"), checked(1, 1));
+}
+
+#[test]
+fn a_dead_letter_that_is_moved_back_to_its_topic_stays() {
+    let (mut rig, worker) = holding("&max_attempts=1");
+    rig.end(worker, 1, REQ);
+    rig.subscribe("billing.dead", 1);
+    let mut answer = rig.start_publish("a", 0);
+    rig.pass_ms(4100);
+    assert_eq!(answer.try_recv(), Ok(Err(HELD)));
+}
+
+#[test]
+fn the_retry_of_a_failed_batch_waits_again_and_an_ending_leader_does_not_answer_ok() {
+    let (mut rig, _) = holding("");
+    rig.given.call = Some(nsquorum_protocol::Call::new(7, 0));
+    let mut first = rig.start_publish("b a", 0);
+    rig.pass_ms(4100);
+    assert_eq!(first.try_recv(), Ok(Err(PublishError::TimedOut)));
+    rig.connect();
+    let mut retry = rig.start_publish("b a", 0);
+    rig.rest();
+    rig.lead_again();
+    assert_eq!(retry.try_recv(), Ok(Err(HELD)));
+    assert_eq!(rig.stored(), "a b");
+}
