@@ -114,8 +114,10 @@ pub(super) fn check(request: &Request, all: &[Request], logs: &Logs) -> Result<(
             let mut done = all
                 .iter()
                 .filter(|other| is_same(other) && !executions(other, logs).is_empty());
+            let is_from_nsqadmin = options.nsqadmin_nodes > 0;
+            let is_repeated = done.any(|other| is_deletion || (is_from_nsqadmin && other.node != request.node));
             require(
-                options.from_nsq_route && done.any(|other| is_deletion || other.node != request.node),
+                options.from_nsq_route && (is_repeated || (is_deletion && is_from_nsqadmin)),
                 "was skipped for no reason",
             )
         }
@@ -152,6 +154,9 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
         Ok(())
     };
     let all = state.queue.held_count() + state.channels().map(count).sum::<u64>();
+    // Until a channel has finished a message, a new one gets as many as the one that has most.
+    let is_shared = state.queue.unclaimed.is_shared();
+    let shared = state.channels().map(count).max().filter(|_| is_shared).unwrap_or(0);
     Ok(Some(match change {
         Configure { settings, .. } if settings[0].0 == "protect" || is_in_effect(change, state, state) => {
             return Ok(None);
@@ -163,12 +168,19 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
             }
             let mut names = set_up.channels.iter().map(|channel| &channel.name);
             let creates_none = names.all(|name| state.channel_by_name(name).is_some());
-            if creates_none { 0 } else { state.queue.held_count() }
+            if creates_none {
+                0
+            } else {
+                state.queue.held_count() + shared
+            }
         }
         PauseTopic | UnpauseTopic => all,
         DeleteTopic => unprotected.and(Ok(all))?,
         EmptyTopic => unprotected.and(Ok(state.queue.held_count()))?,
-        CreateChannel(_) => channel.map_or(state.queue.paused_at().map_or(state.queue.held_count(), |_| 0), count),
+        CreateChannel(_) => channel.map_or(
+            shared + state.queue.paused_at().map_or(state.queue.held_count(), |_| 0),
+            count,
+        ),
         PauseChannel(_) | UnpauseChannel(_) => count(channel?),
         DeleteChannel(_) | EmptyChannel(_) | DropWaiting(_) => unprotected.and(Ok(count(channel?)))?,
         Redrive(..) | TopicChange::RedriveGivenUp(..) | Retry(..) => channel.and(Ok(0))?,

@@ -101,6 +101,7 @@ impl Changes {
                 ChangeOptions {
                     dry_run: true,
                     from_nsq_route: false,
+                    nsqadmin_nodes: 0,
                     ..options
                 },
             )),
@@ -156,6 +157,7 @@ impl Changes {
             ChangeOptions {
                 dry_run,
                 from_nsq_route,
+                nsqadmin_nodes: u32::from(from_nsq_route && dice.percent(50)),
                 as_of: None,
                 request: Some(dice.next()),
             },

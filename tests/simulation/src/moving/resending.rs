@@ -279,7 +279,7 @@ impl Drill {
             resends: self.resends,
         };
         match disk.edit(|store| go_on_alone(store, backup.node, groups, now)) {
-            Ok(used) => self.world.cluster = self.world.cluster.restored(used.id, false).with_backup_mark(true),
+            Ok(used) => self.world.cluster = self.world.cluster.restored(used.id, false),
             Err(error) => trace::fail(format_args!("resending: the restore fails: {error}")),
         }
         self.start_nodes();

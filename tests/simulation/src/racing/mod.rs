@@ -1,13 +1,16 @@
-//! Races in which the log has to decide: two changes that exclude each other, and claims that come too late.
+//! Races in which the log has to decide: two changes that exclude each other, claims that come too late, and a topic
+//! whose service comes late.
 
 mod late_claims;
 mod protection;
+mod unattended;
 
 use nsquorum_consensus::Cluster as _;
 use nsquorum_protocol::TopicName;
 
 use self::late_claims::LateClaims;
 use self::protection::Protection;
+use self::unattended::Unattended;
 use crate::records::replicated::ReplicatedLog;
 use crate::trace;
 use crate::world::World;
@@ -17,6 +20,8 @@ pub(crate) struct Racing {
     protection_log: Option<ReplicatedLog>,
     late_claims: LateClaims,
     late_claims_log: Option<ReplicatedLog>,
+    unattended: Unattended,
+    unattended_log: Option<ReplicatedLog>,
 }
 
 impl Racing {
@@ -26,6 +31,8 @@ impl Racing {
             protection_log: None,
             late_claims: LateClaims::new(seed),
             late_claims_log: None,
+            unattended: Unattended::new(seed),
+            unattended_log: None,
         }
     }
 
@@ -34,21 +41,26 @@ impl Racing {
         self.follow(world);
         self.protection.act(world);
         self.late_claims.act(world);
+        self.unattended.act(world);
     }
 
     /// Takes what was committed.
     pub(crate) fn follow(&mut self, world: &World) {
         follow(&mut self.protection_log, &protection::topic(), world);
         follow(&mut self.late_claims_log, &late_claims::topic(), world);
+        follow(&mut self.unattended_log, &unattended::topic(), world);
     }
 
     /// Returns how often the run came to each case that is checked.
     pub(crate) fn check(&self) -> Option<String> {
         let pairs = self.protection.check(self.protection_log.as_ref()?);
         let retries = late_claims::check(self.late_claims_log.as_ref()?);
-        match (pairs, retries) {
-            (Ok(pairs), Ok(retries)) => Some(format!("{pairs} pairs, {retries} retries of an hour")),
-            (Err(why), _) | (_, Err(why)) => {
+        let republished = self.unattended.check(self.unattended_log.as_ref()?);
+        match (pairs, retries, republished) {
+            (Ok(pairs), Ok(retries), Ok(republished)) => Some(format!(
+                "{pairs} pairs, {retries} retries of an hour, {republished} republished"
+            )),
+            (Err(why), ..) | (_, Err(why), _) | (.., Err(why)) => {
                 trace::fail(format_args!("racing: {why}"));
                 None
             }

@@ -100,7 +100,7 @@ impl Calling {
         call.answer = world.ask(*self.dice.pick(&world.nodes()), |broker| async move {
             tokio::time::sleep(held_up_for).await;
             let given = GivenKeys {
-                call: Some(Call { id, repeat_ms }),
+                call: Some(Call::new(id, repeat_ms)),
                 ..GivenKeys::default()
             };
             let now = LogTime::new(broker.environment().clock.wall().as_nanos());
