@@ -171,6 +171,7 @@ class Workers(ProductionTest):
         self.nsquorum(f"topic set {self.topic} dedup_key=given order_key=given")
         self.shorten_retries()
         source = CURL_STORE + page.snippet(CURL, "sh") + page.snippet(CURL_WORKER, "sh")
+        self.nsquorum(f"channel set {self.topic} billing http_receive=off")
         self.assertIn("HTTP_RECEIVE_OFF", self.execute("sh", self.adapted(source), succeeds=False))
         self.nsquorum(f"channel set {self.topic} billing order=on http_receive=on")
         failing = b"A2\n\xff\x00"

@@ -211,7 +211,10 @@ def publishing(server, report, name, limits):
     server.expect("pub: as big as may be", "POST", "/pub", 200, "OK", b"x" * limits.max_msg_size, topic=topic)
     server.refuse("pub: GET", "GET", "/pub", 405, "METHOD_NOT_ALLOWED", topic=topic)
     for defer in ("abc", "-1", "1.5", "3600001"):
-        server.refuse(f"pub: defer={defer}", "POST", "/pub", 400, "INVALID_DEFER", b"x", topic=topic, defer=defer)
+        # nsquorum adds a detail.
+        answer = server.expect(f"pub: defer={defer}", "POST", "/pub", 400, None, b"x", topic=topic, defer=defer)
+        is_named = answer.startswith(b'{"message":"INVALID_DEFER"')
+        server.report(f"pub: the code of defer={defer}", "" if is_named else f"body {answer!r}")
     server.expect("pub: defer=3600000", "POST", "/pub", 200, "OK", b"x", topic=topic, defer="3600000")
     server.expect("pub: chunked", "POST", "/pub", 200, "OK", iter([b"in ", b"parts"]), topic=topic)
     answer = server.raw(

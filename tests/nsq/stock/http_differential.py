@@ -35,7 +35,7 @@ DELIBERATE = [
     Deliberate(r"PUT /debug/setblockrate.*|POST /debug/freememory.*", "header .*|text, first line", "the same", "None|''"),
     Deliberate(r"PUT /debug/setblockrate .*form.*", ".*", "parameters come from the query string only, here too"),
     Deliberate(r"POST .*\b(300000|3000000) bytes.*", "header connection|alive", "nsqd closes when more than 256 KiB of a body are left; here it is 4 MiB", "None|True"),
-    Deliberate(r"POST /topic/delete, topic: (ephemeral|64 with suffix)", ".*", "an ephemeral topic stays when its last channel goes"),
+    Deliberate(r"POST /pub\b.*defer.*", r"\.detail", "a refused delay names its cause and its limit"),
     Deliberate(r"GET /config/id", ".*", "message ids have no number of a node in them"),
     Deliberate(r"(GET|PUT) /config/nsqlookupd_tcp_addresses.*", "text, first line", "no list is an empty one", r"'\[\]'"),
     Deliberate(r"GET /STATS\?a=<b>.*", "header location|text.*", "a redirect has escapes where the address had characters that need them"),
