@@ -87,6 +87,11 @@ class Faults(unittest.TestCase):
         with self.cluster.stalled_disks():
             self.book()
             self.publish(1, outcome="unknown", timeout=7)
+        # A retry is answered only when no worker on this machine holds its original.
+        retries = [shop.begin_publish(self.topic, invoice(name, 1)) for name, shop in self.shops.items()]
+        self.book_until("the retried invoices", lambda: all(1 in numbers for numbers in self.booked.values()))
+        for retry in retries:
+            expect(retry.take(), outcome="ok")
         self.expect_service()
         self.assertEqual(self.cluster.unfinished(self.topic), [])
 

@@ -190,10 +190,12 @@ class Restores(unittest.TestCase):
         self.cluster.ask("backup", f"--to={self.vault}")
         self.host.publish("reminders", [invoice(1), invoice(1)])
         self.host.until_forwarded("reminders")
+        # A key lasts while its message is unfinished.
+        self.cluster.ask("channel", "empty", "reminders", "kept", "--yes")
         time.sleep(2)  # Nothing but time ends a window.
         self.host.publish("reminders", [invoice(1), invoice(1)])
         self.host.until_forwarded("reminders")
-        self.assertEqual(len(self.cluster.bodies("reminders")), 2)
+        self.assertEqual(len(self.cluster.bodies("reminders")), 1)
         self.cluster.restore(self.vault)
         wait_for("the host's word that the cluster has everything", self.host.may_retire)
         self.assertEqual(len(self.cluster.bodies("reminders")), 2)

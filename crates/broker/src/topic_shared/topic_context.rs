@@ -181,6 +181,8 @@ pub(crate) struct TopicContext {
     pub(crate) node_runs: Arc<Semaphore>,
     /// Bytes of the disk that neither publishes nor copies need.
     pub(crate) room_for_sweeps: u64,
+    /// Bytes that may be written before publishes are refused. Only looked at while the topic has watched messages.
+    pub(crate) room_for_publishes: u64,
     pub(crate) hold: Hold,
     pub(crate) read_cache: ReadCache,
     pub(crate) in_flight_budget: SharedBudget,
@@ -227,6 +229,7 @@ impl TopicContext {
             node_new_channels: Arc::default(),
             node_runs: Arc::new(Semaphore::new(RUNS_MAX)),
             room_for_sweeps: u64::MAX,
+            room_for_publishes: u64::MAX,
             hold: Hold::default(),
             read_cache: ReadCache::new(usize::MAX),
             in_flight_budget: SharedBudget::of_messages_in_flight(u64::MAX),

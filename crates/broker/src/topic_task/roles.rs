@@ -323,6 +323,12 @@ impl TopicRoles {
         matches!(&self.role, Role::Leader(leader) if leader.has_watched_messages())
     }
 
+    pub(crate) fn set_room_for_publishes(&mut self, bytes: u64) {
+        if let Some(context) = self.context_mut() {
+            context.room_for_publishes = bytes;
+        }
+    }
+
     pub(crate) fn set_room_for_sweeps(&mut self, bytes: u64) {
         if let Some(context) = self.context_mut() {
             context.room_for_sweeps = bytes;

@@ -269,7 +269,10 @@ impl TopicTask {
         now: Monotonic,
     ) {
         roles.set_space(self.space());
-        if self.limits.erase_within.is_some() || roles.has_watched_messages() {
+        if roles.has_watched_messages() {
+            roles.set_room_for_publishes(self.cluster.room_for_publishes());
+        }
+        if self.limits.erase_within.is_some() {
             roles.set_room_for_sweeps(self.cluster.room_for_sweeps());
         }
         roles.set_last_lockout(self.last_lockout.get());

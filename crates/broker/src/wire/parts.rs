@@ -332,7 +332,6 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
             .map(Id)
             .map_or(Receipt::Unchecked, Receipt::Stored)),
         (messages::PublishResult::Stored, Some(id)) => Ok(Receipt::Checked { id, duplicates }),
-        (messages::PublishResult::TooManyDeferred, Some(id)) => Err(PublishError::DuplicateInFlight(id)),
         (messages::PublishResult::Forwarded, _) => {
             let mut refused = Vec::with_capacity(answer.refused.len());
             for refusal in &answer.refused {
@@ -396,8 +395,10 @@ pub(super) const fn mark_from_wire(messages::Mark { epoch, term, next_id }: mess
 }
 
 fn publish_error_from_wire(answer: &messages::PublishAnswer) -> Result<PublishError, WireError> {
-    if let (messages::PublishResult::KeyReused, Some(id)) = (answer.result(), answer.id) {
-        return Ok(PublishError::KeyReused(Id(id)));
+    match (answer.result(), answer.id.map(Id)) {
+        (messages::PublishResult::KeyReused, Some(id)) => return Ok(PublishError::KeyReused(id)),
+        (messages::PublishResult::TooManyDeferred, Some(id)) => return Ok(PublishError::DuplicateInFlight(id)),
+        _ => {}
     }
     let known = PUBLISH_ERRORS.into_iter().find(|(_, known)| *known == answer.result());
     Ok(known.ok_or(WireError::Value("publish result"))?.0)

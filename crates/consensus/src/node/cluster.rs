@@ -182,6 +182,9 @@ pub trait Cluster: Send + Sync {
     /// What this node has not erased in time. Empty without `--erase-within`.
     fn overdue_erasures(&self) -> Vec<Overdue>;
 
+    /// Bytes that may be written before publishes are refused.
+    fn room_for_publishes(&self) -> u64;
+
     /// Bytes that may be written before publishes are refused, or a forwarding node releases copies. 0 while unknown.
     fn room_for_sweeps(&self) -> u64;
 

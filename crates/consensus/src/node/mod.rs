@@ -780,6 +780,10 @@ impl Cluster for ClusterNode {
         self.erasing.lock().overdue(self.wall_time().as_nanos())
     }
 
+    fn room_for_publishes(&self) -> u64 {
+        self.store.room_for_publishes()
+    }
+
     fn room_for_sweeps(&self) -> u64 {
         self.store
             .room_for_publishes()

@@ -358,7 +358,7 @@ impl TopicState {
                 .queue
                 .requeue((channel, seq), attempts, not_before, (cause, consumer), step),
             Event::Call(call) => self.calls.record(call, step.time, step.has_unclaimed()),
-            Event::ForgetCalls { count } => self.calls.forget_oldest(count),
+            Event::ForgetCalls { count } => self.calls.forget_oldest(count.min(self.calls.old_count(step.time))),
             Event::DropUnclaimed { ranges } => self.queue.unclaimed.remove(&ranges),
             Event::Request(_) => step.version = step.version.max(VERSION_REQUESTS),
             Event::Withdraw { channel, ranges } => self.queue.withdraw(channel, &ranges, step),

@@ -373,7 +373,6 @@ async fn a_moved_replica_and_a_recovery_keep_settings_keys_and_dead_letters() {
     ]);
     assert_eq!(code, 0, "{text}");
     assert!(fleet.nodes[0].verify().unwrap().is_clean());
-    fleet.nodes[0].keep_one_replica();
     fleet.nodes[0].start().unwrap();
     fleet.nodes[0].until_serving().await.unwrap();
     has_everything(&first.http()).await;

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{Attempts, Channel, Event, LeaseChange, LogTime, RequeueCause, RetrySchedule, TopicState};
+use nsquorum_ids::FeatureLevel;
+use nsquorum_topic::{
+    Attempts, Channel, DropCause, Event, LeaseChange, LogTime, RequeueCause, RetrySchedule, TopicState,
+};
 
 use super::finishing::{FinishVerdict, decide_finish, drop_cause};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
@@ -137,10 +140,13 @@ fn finish_in_log(
     now: Monotonic,
 ) {
     let id = event.token.channel;
+    // The consumer's node may have seen the level rise before this one.
+    let is_known =
+        |cause: &DropCause| *cause != DropCause::GivenUp || shared.context.feature_level >= FeatureLevel::CURRENT;
     let kind = match verdict {
         FinishVerdict::Lost => return,
         FinishVerdict::Now => FinishKind {
-            drop_cause: drop_cause(event, channel),
+            drop_cause: drop_cause(event, channel).filter(is_known),
             ..FinishKind::plain(id)
         },
         FinishVerdict::AfterLease => FinishKind::after_lease(id),

@@ -12,7 +12,7 @@ use nsquorum_topic::{Attempts, Seq, TopicState};
 
 use crate::publishing::publish::{PublishError, PublishResult, Receipt};
 use crate::publishing::publisher::ConnectionPlace;
-use crate::topic_leader::delivery::Dispatcher;
+use crate::topic_leader::delivery::{Dispatcher, InFlight};
 use crate::topic_leader::pipeline::{HeldOriginal, Verdict};
 use crate::topic_leader::shared::Shared;
 use crate::topic_shared::topic_context::TopicContext;
@@ -31,8 +31,10 @@ pub(super) fn held_originals<'a>(
     dispatcher: &'a Dispatcher,
 ) -> impl Iterator<Item = HeldOriginal> + 'a {
     dispatcher.channels().iter().filter_map(move |(channel, served)| {
+        // What a closed connection held stays in flight until its timeout, and no FIN can come for it.
+        let can_finish = |held: &InFlight| held.is_http() || served.consumers.held_by(held.consumer).is_some();
         let attempts = match served.in_flight.get(&seq) {
-            Some(held) if held.may_be_on(machine) => held.attempts,
+            Some(held) if held.may_be_on(machine) && can_finish(held) => held.attempts,
             None if may_be_claimed(seq, state, dispatcher) => Attempts::default(),
             _ => return None,
         };

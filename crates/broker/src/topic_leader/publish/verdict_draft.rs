@@ -214,6 +214,10 @@ impl<'a> VerdictDraft<'a> {
                 Fate::Refused(why) => return Ok(Err(refusal(index, why, String::new()))),
             }
         }
+        // The answer may yet fail, and the retry would store a message without a key again.
+        if let Some(original) = self.held.first().filter(|_| !is_checked) {
+            return Ok(Err(PublishError::DuplicateInFlight(self.known.id(original.seq))));
+        }
         Ok(Ok(match first {
             Some(first) if is_checked => Receipt::Checked {
                 id: self.known.id(first),

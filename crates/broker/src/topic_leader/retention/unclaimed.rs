@@ -74,7 +74,7 @@ fn superfluous(shared: &Shared<'_>, now: Monotonic) -> SeqSet {
         return unclaimed.watched().clone();
     }
     let room = context
-        .room_for_sweeps
+        .room_for_publishes
         .min(state.settings().max_bytes().unwrap_or(u64::MAX));
     let bytes_max = WATCHED_BYTES_MAX.min(room / SHARE);
     let end = first_within(bytes_max, state).and_then(|_| first_within(bytes_max - bytes_max / SLACK, state));

@@ -161,3 +161,16 @@ async fn keys_are_known_after_a_restart_however_long_the_node_was_down() {
     sleep(Duration::from_secs(61)).await;
     assert_eq!(receipt(&node, &invoice(7)).await, checked(21, 0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn what_an_ephemeral_channel_has_watched_waits_for_a_lasting_one() {
+    let node = start(&paused(), &MemoryStore::new(Durability::Immediate), 1).await;
+    let mut tail = node.subscribe("tail#ephemeral", 10).await;
+    node.publish(&["a"]).await;
+    assert_eq!(tail.take(1).await.len(), 1);
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(
+        node.subscribe("billing", 10).await.take(1).await,
+        [(1, 1, "a".to_owned())]
+    );
+}

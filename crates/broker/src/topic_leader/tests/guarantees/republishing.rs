@@ -1,12 +1,15 @@
 //! A consumer's own republish is never answered `OK` and dropped.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use nsquorum_api::Id;
 
 use super::rig::{DEDUP, REQ, Rig, checked};
-use crate::consuming::leases::LeaseOutcome;
+use crate::consuming::leases::{LeaseOutcome, LeaseTable};
+use crate::consuming::subscription::SubscriptionId;
 use crate::publishing::publish::PublishError;
+use crate::topic_shared::topic_input::ClientRequest;
 
 const WORKERS: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1)));
 const OUTBOX: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2)));
@@ -88,4 +91,26 @@ fn the_retry_of_a_failed_batch_waits_again_and_an_ending_leader_does_not_answer_
     rig.lead_again();
     assert_eq!(retry.try_recv(), Ok(Err(HELD)));
     assert_eq!(rig.stored(), "a b");
+}
+
+#[test]
+fn a_batch_with_a_message_without_a_key_fails_at_once_and_stores_nothing() {
+    let mut rig = Rig::new("dedup_key=json:/o&missing_key=accept");
+    rig.given.machine = WORKERS;
+    rig.publish("a/x");
+    rig.subscribe("billing", 1);
+    assert_eq!(rig.try_publish("b a/x", 0), Err(HELD));
+    assert_eq!(rig.stored(), "a");
+}
+
+#[test]
+fn a_restarted_service_does_not_wait_for_what_its_closed_connection_held() {
+    let (mut rig, worker) = holding("");
+    let mut leases = LeaseTable::new(Duration::from_secs(60), Duration::from_secs(60));
+    leases.delivered(&rig.consumers[worker].held[0], rig.now);
+    rig.request(ClientRequest::Disconnected {
+        subscription: SubscriptionId(worker as u64 + 1),
+        leases: leases.disconnect(),
+    });
+    assert_eq!(rig.try_publish("a", 0), checked(1, 1));
 }

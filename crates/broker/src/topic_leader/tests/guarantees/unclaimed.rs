@@ -51,7 +51,7 @@ fn a_broadcast_keeps_its_newest_messages_and_an_earlier_backlog_stays_whole() {
     let mut rig = without_channel();
     rig.publish("backlog");
     let listener = rig.subscribe("listener#ephemeral", 1);
-    rig.roles.set_room_for_sweeps(4 << 20);
+    rig.roles.set_room_for_publishes(4 << 20);
     for number in 0..160 {
         rig.publish(&format!("{number}//{}", ".".repeat(64 << 10)));
         rig.drain(listener);
