@@ -59,7 +59,8 @@ class SignOn(NodesTest):
         self.assertEqual(self.create(HOST, source=ELSEWHERE).status, 200)
 
     def test_a_node_without_the_sign_on_fails_the_strict_status_only_if_it_trusts_the_proxy(self):
-        sign_on = f"--sign-on-proxies {PROXY}"
+        # Any X-Forwarded header would show the proxy to every node.
+        sign_on = f"--sign-on-proxies {PROXY} --sign-on-header Remote-User"
         self.start_cluster("--admin-tokens-file tokens", (sign_on, sign_on, "--node-name third"))
 
         def status():
