@@ -66,6 +66,7 @@ impl PublishRequest {
 
 /// What the shell is to do.
 #[derive(Debug, PartialEq)]
+#[allow(clippy::large_enum_variant, reason = "most are publishes, the large one")]
 pub(crate) enum Request {
     /// Admit this, hand it to the broker, then call [`Machine::submitted`]; the result goes to [`Machine::published`].
     Publish(PublishRequest),

@@ -126,7 +126,7 @@ impl Publishing {
             .deduplication
             .begin(shared.pipeline, &shared.topic.state, shared.context)
         {
-            let term = shared.topic.term;
+            let (term, lookup) = (shared.topic.term, Box::new(lookup));
             shared.outputs.read(ReaderJob::LookUpKeys { term, lookup });
         }
     }

@@ -64,7 +64,7 @@ pub(crate) enum ReaderJob {
     /// Find the keys of publishes, and look them up.
     LookUpKeys {
         term: Term,
-        lookup: KeyLookup,
+        lookup: Box<KeyLookup>,
     },
     /// Look up one dedup key for an administrator's request. The key may be written as commands print it.
     LookUpKey {
