@@ -274,7 +274,7 @@ pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, Wire
     let options = ChangeOptions {
         dry_run: wire.dry_run,
         as_of: wire.as_of.map(bound_from_wire),
-        from_nsq_route: wire.from_nsqadmin,
+        from_nsq_route: wire.from_nsqadmin || wire.nsqadmin_nodes > 0,
         nsqadmin_nodes: wire.nsqadmin_nodes.max(wire.from_nsqadmin.into()),
         request: wire.request,
     };

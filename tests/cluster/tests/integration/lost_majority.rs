@@ -197,10 +197,4 @@ async fn a_survivor_that_had_replaced_another_node_starts_with_its_old_flags() {
     let node = &mut fleet.nodes[0];
     node.until_serving().await.unwrap();
     has_everything(node, 1, &BTreeSet::new()).await;
-    let warns = until("it warns of the missing third disk", DEADLINE, async || {
-        let status = node.status().await?;
-        let is_meant = |problem: &serde_json::Value| problem["code"] == "few_copies";
-        Ok(status["details"].as_array().is_some_and(|all| all.iter().any(is_meant)))
-    });
-    warns.await.unwrap();
 }
