@@ -147,8 +147,10 @@ impl Outcomes {
                 let old = match earlier {
                     Some(earlier) => standing(seq, earlier, before),
                     None => {
-                        life.was_never_there = seq < before.readable_end();
-                        let channel = if matches!(event, Event::Seek { .. }) {
+                        let is_seek = matches!(event, Event::Seek { .. });
+                        // A new channel may get the messages that nobody has begun to consume.
+                        life.was_never_there = seq < before.readable_end() && (is_seek || new.is_finished);
+                        let channel = if is_seek {
                             ChannelIncarnation::default()
                         } else {
                             new.channel
