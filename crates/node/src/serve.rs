@@ -6,6 +6,7 @@
 //! and the store.
 
 mod access;
+mod announcing;
 mod certificates;
 mod frontend_config;
 mod next_start;
@@ -28,10 +29,10 @@ use nsquorum_broker::NodeDescription;
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{ConnectionRegistry, FrontendConfig, HttpFrontend, HttpParts, TcpServer};
 use nsquorum_http::{Access, CommonRoom, Gate, Port, PortRoom, StopSignal, StopSource, TlsRequired};
-use nsquorum_lookup::{Announcer, Directory, LookupFrontend, LookupServer, QuestionTimeouts};
+use nsquorum_lookup::{Directory, LookupFrontend, LookupServer};
 use nsquorum_storage::{DirectoryLock, EncryptionKeys, refuse_later_release};
 use tokio::net::TcpListener;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::checks::open_choices;
@@ -54,6 +55,7 @@ use crate::process::stopped::Stopped;
 use crate::process::systemd;
 use crate::process::threads;
 use access::StartingAccess;
+use announcing::Announcing;
 use frontend_config::{TlsFiles, frontend_config};
 use next_start::NextStart;
 pub use next_start::{Reread, check};
@@ -196,17 +198,8 @@ async fn serve(
     let explain = gates.explainer(args.console.console);
     let peers = PeerSetup::new(args, shares, peer, secret.clone(), environment.clone(), explain)?;
     let description = description(args, &config, &addresses);
-    let (lookupd_addresses, announced_at) = watch::channel(args.lookup.lookupd_tcp_address.clone());
-    let (recovered, held) = oneshot::channel();
-    let mut known_channels = None;
-    if !args.forwards() {
-        let announcer = Announcer::new(announced_at);
-        known_channels = Some(announcer.channel_source(question_timeouts(args)));
-        // At once, as nsqd does. The topics follow when they are recovered.
-        let held = async { held.await.ok().flatten() };
-        servers.spawn(announcer.run(held, description.clone().into(), stopped.clone()));
-    }
-    let settings = NodeSettings::of(args, shares.database_files, known_channels, keys);
+    let announcing = Announcing::start(&mut servers, args, &description, &stopped);
+    let settings = NodeSettings::of(args, shares.database_files, announcing.known_channels, keys);
     let recovering = Node::open(settings, peers, &tcp.listener, description.clone(), environment);
     let node = tokio::select! {
         node = Box::pin(recovering) => node?,
@@ -225,7 +218,7 @@ async fn serve(
     let http = HttpFrontend::new(HttpParts {
         broker: broker.clone(),
         config: Arc::clone(&config),
-        settings: settings::effective(configuration, &description, log_filter, lookupd_addresses),
+        settings: settings::effective(configuration, &description, log_filter, announcing.addresses),
         registry: registry.clone(),
         prometheus: Some(prometheus.clone()),
         tcp_port: addresses.tcp.port(),
@@ -246,11 +239,12 @@ async fn serve(
     gates
         .lookup_http
         .open(lookup.with_public_names(addresses.lookup_http.is_some()));
-    drop(recovered.send(broker.cluster().hosted_topics()));
+    drop(announcing.recovered.send(broker.cluster().hosted_topics()));
     servers.spawn(TcpServer::new(broker, Arc::clone(&config), registry).serve(tcp, stopped.clone()));
     report_serving(args, &addresses)?;
 
     let ending = wait_for_end(&mut signals, &node, args).await;
+    announcing.drain.stop();
     let draining = drain_consumers(&config.drain, &mut signals);
     stop_serving(&node, draining, stop, servers, statsd, args).await;
     stop_node(node, forwarding, args).await?;
@@ -459,16 +453,6 @@ fn open_http(
         ));
     }
     Ok(gates)
-}
-
-/// How long nsqlookupds are asked for the channels of a new topic. Half of the time of the publishes that wait for it
-/// is left to have them stored.
-fn question_timeouts(args: &ServeArgs) -> QuestionTimeouts {
-    QuestionTimeouts {
-        connect: args.session.http_client_connect_timeout,
-        request: args.session.http_client_request_timeout,
-        total: args.publish_timeout / 2,
-    }
 }
 
 /// Where stock nsqds register.

@@ -56,11 +56,12 @@ impl Announcer {
     }
 
     /// Keeps the node registered until `stop`. `description` says how consumers reach it. It has no topics until
-    /// `recovered` resolves.
+    /// `recovered` resolves, and none from `draining` on: go-nsq connects again and again to a node that is listed.
     pub fn run<Recovered: Future<Output = Option<HostedTopics>> + Send>(
         &self,
         recovered: Recovered,
         description: ProducerDescription,
+        mut draining: StopSignal,
         mut stop: StopSignal,
     ) -> impl Future<Output = ()> + Send + use<Recovered> {
         let lookupds = Arc::clone(&self.0);
@@ -85,6 +86,10 @@ impl Announcer {
                 let is_alone = addresses.borrow().is_empty();
                 tokio::select! {
                     () = stop.stopped() => return,
+                    () = draining.stopped() => {
+                        renew(&sender, NodeTopics::default());
+                        return stop.stopped().await;
+                    }
                     changed = addresses.changed() => {
                         if changed.is_err() {
                             return;

@@ -182,6 +182,7 @@ async fn heard_from(broker: &Broker, count: usize) -> Vec<(String, Duration)> {
     tokio::spawn(Announcer::new(watched).run(
         std::future::ready(broker.cluster().hosted_topics()),
         description(),
+        stopped.clone(),
         stopped,
     ));
     tokio::time::pause();
@@ -241,9 +242,11 @@ async fn a_node_is_registered_with_what_it_holds_wherever_it_is_told_to() {
     let (addresses, watched) = watch::channel(vec![lookup.tcp.to_string()]);
     let announcer = Announcer::new(watched);
     let (stop, stopped) = StopSource::new();
+    let (drain, draining) = StopSource::new();
     let running = tokio::spawn(announcer.run(
         std::future::ready(broker.cluster().hosted_topics()),
         description(),
+        draining,
         stopped,
     ));
     lookup.until_node_holds(&["orders"]).await;
@@ -287,6 +290,8 @@ async fn a_node_is_registered_with_what_it_holds_wherever_it_is_told_to() {
         get(other.http, "/nodes").await["producers"].as_array().unwrap().len(),
         1
     );
+    drain.stop();
+    other.until_node_holds(&[]).await;
     stop.stop();
     running.await.unwrap();
     other.until("/nodes", |answer| answer["producers"] == json!([])).await;
@@ -306,6 +311,7 @@ async fn asking(addresses: &[SocketAddr], total: Duration) -> (Broker, (watch::S
     tokio::spawn(announcer.run(
         std::future::ready(broker.cluster().hosted_topics()),
         description(),
+        stopped.clone(),
         stopped,
     ));
     (broker, (sender, stop))
