@@ -135,8 +135,9 @@ class Publishing(unittest.TestCase):
         topic = cluster.new_topic()
         proxy = Proxy(cluster, "/publish", [node_error(401, "UNKNOWN_TOKEN")])
         shop = driver.client(**cluster.settings("shop") | {"servers": [proxy.url, *cluster.urls()]})
-        for number in range(1, 6):
-            expect(shop.publish(topic, "x"), id=f"{number:016x}")
+        first = int(shop.publish(topic, "x").id, 16)
+        for number in range(1, 5):
+            expect(shop.publish(topic, "x"), id=f"{first + number:016x}")
         self.assertEqual(len(proxy.requests), 1)
 
     @with_each_library

@@ -167,12 +167,10 @@ impl FromStr for Network {
 fn canonical(addresses: IpNet) -> IpNet {
     const MAPPED_PREFIX_BITS: u8 = 96;
     let address = addresses.addr().to_canonical();
-    let bits = addresses
-        .prefix_len()
-        .checked_sub(MAPPED_PREFIX_BITS)
-        .filter(|_| address.is_ipv4());
-    bits.and_then(|bits| IpNet::new(address, bits).ok())
-        .unwrap_or(addresses)
+    match addresses.prefix_len().checked_sub(MAPPED_PREFIX_BITS) {
+        Some(bits) if address.is_ipv4() => IpNet::new(address, bits).unwrap_or(addresses),
+        _ => addresses,
+    }
 }
 
 #[cfg(test)]

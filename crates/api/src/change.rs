@@ -478,6 +478,11 @@ impl ChangeOptions {
         nsqadmin_nodes: 0,
         request: None,
     };
+
+    /// Whether nsqadmin has sent the request.
+    pub const fn is_from_nsqadmin(&self) -> bool {
+        self.nsqadmin_nodes > 0
+    }
 }
 
 impl Bound {

@@ -64,8 +64,14 @@ pub enum Position {
 }
 
 impl Id {
-    /// Of the first message that a topic's name has ever had. A topic that is made anew, or restored, goes on higher.
-    pub const FIRST: Self = Self(1);
+    /// No message of any topic has a lower one.
+    pub const LOWEST: Self = Self(1);
+
+    /// Whether it is of the first message that a topic's name has ever had. A topic that is made anew, or restored,
+    /// goes on higher.
+    pub const fn is_first_of_topic(self) -> bool {
+        self.0 % nsquorum_ids::IDS_PER_RANGE == 1
+    }
 
     /// Also without its leading zeros, as the console shows it. Not for requests that remove messages.
     pub fn typed(text: &str) -> Result<Self, InvalidPosition> {

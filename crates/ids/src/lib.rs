@@ -13,3 +13,6 @@ pub use marks::{Gap, Mark, Original, Witness};
 pub use node::{NodeId, NodeIncarnation};
 pub use raft::{FeatureLevel, GroupId, LogIndex, Term};
 pub use versions::PROTOCOL_VERSIONS;
+
+/// Each topic's message ids begin at a multiple of this, plus 1. At 100,000 messages a second it lasts four months.
+pub const IDS_PER_RANGE: u64 = 1 << 40;

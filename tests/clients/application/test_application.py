@@ -104,11 +104,11 @@ def test_a_forked_process_gets_its_own_answers(nsquorum_server):
 
 def test_a_forked_process_makes_its_own_call_ids(nsquorum_server):
     queue = nsquorum_server.client
-    queue.publish("payments", "x")
+    first = queue.publish("payments", "x")
     child = multiprocessing.get_context("fork").Process(target=queue.publish, args=["payments", "x"])
     child.start()
     child.join()
-    assert queue.publish("payments", "x").id == f"{3:016x}"
+    assert int(queue.publish("payments", "x").id, 16) == int(first.id, 16) + 2
 
 
 def test_a_messages_own_order_key_and_headers_precede_those_of_its_batch(nsquorum_server):

@@ -129,6 +129,17 @@ class Restores(unittest.TestCase):
             place = get_json(self.cluster.http, f"/api/v1/message?topic=invoices&id={message['id']}")["channels"][0]
             self.assertEqual(place["history_restored"], message is first)
 
+    def test_the_history_in_a_later_topic_shows_a_second_restore(self):
+        self.begin(KEEP)
+        self.cluster.restore(self.vault)
+        self.cluster.create("reminders")
+        self.cluster.publish("reminders", ["between"])
+        self.cluster.ask("backup", f"--to={self.site.folder / 'second'}")
+        self.cluster.restore(self.site.folder / "second")
+        (message,) = self.cluster.messages("reminders")
+        place = get_json(self.cluster.http, f"/api/v1/message?topic=reminders&id={message['id']}")["channels"][0]
+        self.assertTrue(place["history_restored"])
+
     def test_the_preview_of_a_delete_counts_the_copies(self):
         self.begin(KEEP)
         self.assertIn("10 ", self.host.ask("topic", "delete", "invoices", "--dry-run").stdout)
@@ -207,7 +218,7 @@ class Restores(unittest.TestCase):
         self.host.until_forwarded("reminders")
         self.cluster.ask("backup", f"--to={self.vault}")
         self.cluster.ask("channel", "empty", "reminders", "kept", "--yes")
-        self.cluster.ask("key", "release", "reminders", f"--id={1:016x}", "--force", "--yes")
+        self.cluster.ask("key", "release", "reminders", "--key=1", "--force", "--yes")
         self.host.publish("reminders", [invoice(1), invoice(1)])
         self.host.until_forwarded("reminders")
         self.assertEqual(self.cluster.stats("reminders")["message_count"], 2)
@@ -246,7 +257,7 @@ class Restores(unittest.TestCase):
         self.cluster.publish("reminders", ['{"number":1,"sum":10}'])
         self.cluster.ask("channel", "empty", "reminders", "kept", "--yes")
         self.cluster.ask("backup", f"--to={self.vault}")
-        release = ["key", "release", "reminders", f"--id={1:016x}", "--force", "--yes"]
+        release = ["key", "release", "reminders", "--key=1", "--force", "--yes"]
         self.cluster.ask(*release)
         self.cluster.kill()
         correction = '{"number":1,"sum":20}'

@@ -37,7 +37,7 @@ class LostAnswers(SharedNodesTest):
         self.host.publish(self.topic, [invoice(1), invoice(2), "no key", invoice(3), invoice(4)])
         self.assert_stored([invoice(number) for number in (1, 2, 3, 4)])
         self.assertEqual([len(json.loads(answer)["refused"]) for answer in lost], [1, 1])
-        self.assertEqual([int(dead["id"], 16) for dead in self.host.dead_letters(self.topic)], [3])
+        self.assertEqual([dead["body"] for dead in self.host.dead_letters(self.topic)], ["no key"])
 
     def test_late_copies_of_requests_store_nothing(self):
         bodies = numbered(6)

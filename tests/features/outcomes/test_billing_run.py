@@ -110,6 +110,13 @@ class BillingRun(OneNode):
         self.assertEqual([row["dedup_key"] for row in csv.DictReader(io.StringIO(sheet))][:2], ["'=1+1", "'RE-2"])
         self.assertIn("goes back to " + rows[0]["timestamp"][:19], self.ask("find invoices RE-9", code=1).stderr)
 
+    def test_outcomes_of_a_later_topic_are_complete_from_its_first_message(self):
+        self.ask("topic set earlier keep=1h")
+        self.fill(["RE-1", "RE-2"])
+        for flags in ([], ["--from=1h"], ["--from=01"]):
+            self.assertTrue(self.lines("peek invoices/billing --outcomes", *flags)[-1]["complete"])
+        self.assertIn("when invoices got its first message", self.ask("find invoices RE-3", code=1).stderr)
+
     def test_outcomes_are_not_complete_where_finished_messages_are_gone(self):
         self.ask("channel set invoices/billing max_attempts=1")
         self.ask("pub invoices gone")

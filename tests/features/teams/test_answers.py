@@ -34,10 +34,6 @@ def invoice(number, seller=SELLER_WITH_VAT_ID, encoding="UTF-8"):
     ).encode()
 
 
-def whole_id(number):
-    return f"{number:016x}"
-
-
 class Answers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -62,6 +58,11 @@ class Answers(unittest.TestCase):
 
     def get(self, path):
         return self.request("GET", path)[0]
+
+    def whole_id(self, number):
+        """Of the topic's message with this number."""
+        next_id = json.loads(self.get(f"/topic/settings?topic={self.topic}"))["next_id"]
+        return f"{next_id[:6]}{number:010x}"
 
     def post(self, path, body=None, **options):
         return self.request("POST", path, body, **options)[0]
@@ -105,7 +106,7 @@ class Answers(unittest.TestCase):
         self.assertEqual(self.settle(message, "return"), {"results": ["done"]})
         self.assertEqual(self.settle(message, "return"), {"results": ["lost"]})
         again = self.receive()
-        self.assertEqual((again["id"], again["attempts"]), (whole_id(1), 1))
+        self.assertEqual((again["id"], again["attempts"]), (self.whole_id(1), 1))
 
     def test_an_extension_beyond_the_limit_is_reported_as_cut(self):
         self.configure_channel()
@@ -154,9 +155,10 @@ class Answers(unittest.TestCase):
 
     def test_find_only_suggests_a_short_id(self):
         self.publish(b"no digits")
-        self.assertEqual(self.nsquorum(f"find {self.topic} 1 --json", code=1).stdout, "")
-        self.assertIn(f"--id {whole_id(1)}", self.nsquorum(f"find {self.topic} 1", code=1).stderr)
-        hits = json.loads(self.get(f"/api/v1/find?topic={self.topic}&q=1"))["hits"]
+        short = self.whole_id(1).lstrip("0")
+        self.assertEqual(self.nsquorum(f"find {self.topic} {short} --json", code=1).stdout, "")
+        self.assertIn(f"--id {self.whole_id(1)}", self.nsquorum(f"find {self.topic} {short}", code=1).stderr)
+        hits = json.loads(self.get(f"/api/v1/find?topic={self.topic}&q={short}"))["hits"]
         self.assertEqual([hit["by"] for hit in hits], ["id"])
 
     def test_find_suggests_a_key_in_another_spelling(self):
@@ -172,8 +174,8 @@ class Answers(unittest.TestCase):
         self.configure_topic("dedup_key=einvoice")
         # Newer hits come first otherwise, and every invoice has this year and this type.
         self.publish(invoice("2026"), invoice("380"), invoice("A"), invoice("B"))
-        self.assertEqual(self.found_ids("2026")[0], whole_id(1))
-        self.assertEqual(self.found_ids("380")[0], whole_id(2))
+        self.assertEqual(self.found_ids("2026")[0], self.whole_id(1))
+        self.assertEqual(self.found_ids("380")[0], self.whole_id(2))
 
     def test_the_console_shows_that_a_dedup_window_keeps_messages(self):
         self.configure_topic("dedup_key=body&dedup_window=72h&keep=1h")
@@ -198,7 +200,7 @@ class Answers(unittest.TestCase):
         self.configure_topic("keep=1h")
         self.configure_channel()
         self.publish(b"cancelled", b"due")
-        self.post(f"/channel/finish?{self.channel}&id={whole_id(1)}")
+        self.post(f"/channel/finish?{self.channel}&id={self.whole_id(1)}")
         seek = f"/channel/seek?{self.channel}&to=begin"
         self.assertEqual(json.loads(self.post(seek))["skipped"], 1)
         said = self.nsquorum(f"channel seek {self.topic} billing --to begin --yes").stdout
@@ -209,7 +211,7 @@ class Answers(unittest.TestCase):
         self.configure_topic("dedup_key=json:/number")
         self.configure_channel()
         corrected = b'{"number":17,"amount":250}'
-        release = f"key release {self.topic} --id {whole_id(1)} --yes"
+        release = f"key release {self.topic} --id {self.whole_id(1)} --yes"
         self.publish(b'{"number":17,"amount":100}')
         self.assertIn("billing", self.nsquorum(f"{release} --force", code=1).stderr)
 

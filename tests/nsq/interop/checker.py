@@ -10,6 +10,7 @@ import json
 import re
 from dataclasses import dataclass, field
 
+IDS_PER_RANGE = 1 << 40
 ID = re.compile(r"[0-9a-f]{16}\Z")
 # Between the client's wall clock and the node's: both run on one machine.
 CLOCK_TOLERANCE_NS = 50_000_000
@@ -27,7 +28,6 @@ class Run:
     stats: dict | None = None  # the topic's object of /stats, after the last delivery
     stock: bool = False  # ids need not be dense and nothing is promised about order
     lowers_rdy: bool = False  # of several connections to one channel, none is promised an order then
-    first_id: int = 1
     msg_timeout_ms: int = 5000
     began_ns: int = 0
     ended_ns: int = 1 << 63
@@ -180,10 +180,11 @@ def same_messages(channels, verdict):
 
 
 def dense(run, channels, verdict):
-    """The ids of a fresh topic are 1, 2, 3, … without a gap."""
+    """The ids of a fresh topic count from the beginning of its range, without a gap."""
     for channel, by_id in channels.items():
         numbers = sorted(int(id, 16) for id in by_id if ID.match(id))
-        wanted = range(run.first_id, run.first_id + run.count)
+        first = min(numbers, default=0) // IDS_PER_RANGE * IDS_PER_RANGE + 1
+        wanted = range(first, first + run.count)
         missing = sorted(set(wanted) - set(numbers))
         surplus = sorted(set(numbers) - set(wanted))
         if missing or surplus:

@@ -31,7 +31,6 @@ class ClusterRun:
     deaths: list
     redeliveries: dict = field(default_factory=dict)  # cause -> sum over all processes of all nodes, as far as it was read
     msg_timeout_ms: int = 5000
-    first_id: int = 1
     count: int = 0  # set by check
 
 

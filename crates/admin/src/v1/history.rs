@@ -49,7 +49,10 @@ impl Admin {
         }
         detail.history_next = request.after.map(|next| URL_SAFE_NO_PAD.encode(next));
         let metadata = self.broker.cluster().metadata();
-        let predates_restore = metadata.is_some_and(|metadata| detail.message.id.0 < metadata.epoch_of(topic));
+        let predates_restore = metadata.is_some_and(|metadata| {
+            let offset = metadata.ids.message_ids(topic).offset();
+            detail.message.id.0 < metadata.epoch_of(topic).saturating_add(offset)
+        });
         for place in &mut detail.channels {
             place.history.tidy();
             agree_with_state(place);

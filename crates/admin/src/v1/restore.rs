@@ -87,7 +87,8 @@ impl Admin {
                 is_same_topic,
                 resends: is_same_topic && !restore.no_resend,
                 seq_base: Seq::new(source.seq_base),
-                ids: MessageIds::with_steps(steps.map(|step| (Seq::new(step.seq), step.id))),
+                ids: MessageIds::with_steps(steps.map(|step| (Seq::new(step.seq), step.id)))
+                    .with_offset(source.id_offset.unwrap_or(0)),
                 replicas: source.replicas,
                 bytes: source.bytes,
             }

@@ -45,6 +45,9 @@ pub struct RestoreSource {
     pub seq_base: u64,
     /// Where the ids of its messages leave a gap, ascending.
     pub id_steps: Vec<IdStep>,
+    /// What is added to each id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id_offset: Option<u64>,
     /// The number of replicas, if an operator had set one for this topic.
     #[schema(value_type = Option<u8>, minimum = 1)]
     pub replicas: Option<NonZeroU8>,

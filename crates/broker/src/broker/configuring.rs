@@ -2,6 +2,7 @@
 
 use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, TopicChange};
 use nsquorum_consensus::FirstSetUp;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::{Event, MessageIds, Seq, SetUp, Setting, TopicState};
 
@@ -150,6 +151,8 @@ impl Broker {
         let request = options.request.expect("every change has an id");
         let mut first = FirstSetUp::new(set_up, request, cluster.identity().node);
         first.is_whole = matches!(change, TopicChange::SetUp(_));
+        let has_current_level = cluster.metadata().borrow().feature_level() >= FeatureLevel::CURRENT;
+        first.is_audit = has_current_level && self.inner.audit_topic.get() == Some(topic);
         let creation = cluster.create_with_set_up(topic.clone(), first);
         creation.await.map_err(unavailable)?;
         if cluster.metadata().borrow().has_executed(request) {

@@ -21,8 +21,8 @@ impl Broker {
     pub(super) async fn delete_topic(&self, topic: &TopicName, mut options: ChangeOptions) -> Result<Effect, Error> {
         // A tombstone may just have been set through another node. It must have its effect here before this goes on.
         self.cluster().catch_up().await?;
-        if options.nsqadmin_nodes > 0 {
-            options.nsqadmin_nodes = self.listed_node_count(topic).max(1);
+        if options.is_from_nsqadmin() {
+            options.nsqadmin_nodes = self.listed_node_count(topic);
         }
         let ended = self.leaders().change_topic(topic, TopicChange::DeleteTopic, options);
         if options.dry_run {
@@ -44,10 +44,10 @@ impl Broker {
             // The messages belong to all nodes, and consumers get them from the others meanwhile.
             return Ok(skipped(topic, "tombstoned"));
         }
-        let Some(group) = self.cluster().group_of(topic) else {
-            return (options.nsqadmin_nodes > 0)
-                .then(|| skipped(topic, "repeated"))
-                .ok_or_else(no_topic);
+        let group = match self.cluster().group_of(topic) {
+            Some(group) => group,
+            None if options.is_from_nsqadmin() => return Ok(skipped(topic, "repeated")),
+            None => return Err(no_topic()),
         };
         let mut metadata = cluster.metadata();
         let stopping = |_| unavailable("the node is stopping");

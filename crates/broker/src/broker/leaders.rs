@@ -109,7 +109,8 @@ impl Leaders {
         };
         // A node that was started from an old copy of its directory has the same epoch, and fewer messages.
         if mark.epoch == epoch && metadata.topic(topic).is_some() {
-            end.next_id = self.next_id_of(topic).await?;
+            let offset = metadata.ids.message_ids(topic).offset();
+            end.next_id = self.next_id_of(topic).await?.saturating_sub(offset);
         }
         if let Some(gap) = mark.gap_at(end, &metadata.ids.gaps_of(topic)) {
             return Ok(Some(gap));

@@ -220,7 +220,7 @@ impl Broker {
         Self { account, ..self }
     }
 
-    /// The same handle, whose duplicates are answered only when no consumer on this machine holds their originals.
+    /// A handle for a producer on this machine. Its duplicates wait while a consumer there holds their originals.
     pub fn on_machine(self, machine: Option<IpAddr>) -> Self {
         Self { machine, ..self }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{NodeId, Term};
+use nsquorum_ids::{FeatureLevel, NodeId, Term};
 use nsquorum_topic::{ChannelIncarnation, SESSION_WINDOW, Seq};
 use tokio::sync::mpsc;
 
@@ -188,8 +188,12 @@ impl LeaderProxy {
         self.publishes.push_back(publish);
     }
 
-    pub(super) fn lease_events(&mut self, events: Vec<LeaseEvent>) {
-        for event in &events {
+    pub(super) fn lease_events(&mut self, mut events: Vec<LeaseEvent>) {
+        for event in &mut events {
+            // A leader of the previous release does not know this outcome.
+            if event.outcome == LeaseOutcome::GIVEN_UP && self.context.feature_level < FeatureLevel::CURRENT {
+                event.outcome = LeaseOutcome::Finished;
+            }
             let key = (event.token.channel, event.token.seq);
             // If the message was delivered here again, the later delivery holds it.
             let holder = self.held.get(&key).filter(|(_, token)| *token == event.token);

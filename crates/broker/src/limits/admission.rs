@@ -399,7 +399,8 @@ impl Arriving {
     /// Takes more room for a body without a length. Waits until the bodies of other clients allow it.
     pub async fn grow_to(&mut self, bytes: usize) {
         let admission = Admission(Arc::clone(&self.place.shared));
-        let (shared, more) = (&admission.0, bytes.saturating_sub(self.admitted.bytes));
+        let shared = &admission.0;
+        let more = bytes.saturating_sub(self.admitted.bytes);
         let try_grow = || {
             shared
                 .arriving

@@ -9,7 +9,9 @@ use nsquorum_topic::SessionId;
 use super::outputs::{LeaderOutput, LeadershipEnd, Outputs};
 use super::pipeline::Pipeline;
 use super::served_topic::ServedTopic;
+use crate::publishing::publish::PublishResult;
 use crate::topic_shared::topic_context::{Replicas, TopicContext};
+use crate::topic_shared::topic_input::{Publish, PublishAnswer};
 use crate::wire::FromLeader;
 
 /// Owns what [`Shared`] borrows.
@@ -61,6 +63,17 @@ impl Shared<'_> {
     /// Sends a frame whose numbers belong to one incarnation of a node.
     pub(super) fn send_to_incarnation(&mut self, proxy: SessionId, content: FromLeader) {
         self.outputs.send_to_incarnation(proxy, content, &self.context.nodes);
+    }
+
+    /// Answers a publish that is not in the pipeline, whichever node its producer is connected to.
+    pub(super) fn answer(&mut self, publish: Publish, result: PublishResult) {
+        publish.note(&result);
+        match publish.answer {
+            PublishAnswer::Client(answer) => drop(answer.send(result)),
+            PublishAnswer::Node { session, number } => {
+                self.send_to_incarnation(session, FromLeader::Answer { number, result });
+            }
+        }
     }
 
     /// Hands the shell the batches that are ready.

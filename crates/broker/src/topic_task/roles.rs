@@ -13,7 +13,6 @@ use nsquorum_storage::SpaceState;
 use nsquorum_topic::{MedianTime, MessageIds, Seq, SessionId, TopicState};
 use tokio::sync::{Semaphore, oneshot};
 
-use crate::consuming::leases::LeaseOutcome;
 use crate::leader_proxy::{LeaderProxy, ProxyOutput};
 use crate::limits::allowances::Allowances;
 use crate::limits::read_cache::ReadCache;
@@ -207,20 +206,7 @@ impl TopicRoles {
     }
 
     /// Takes a request of a client of this node.
-    pub(crate) fn request(&mut self, mut request: ClientRequest, now: Monotonic) {
-        if let ClientRequest::LeaseEvents { events } = &mut request
-            && self
-                .context_mut()
-                .is_some_and(|context| context.feature_level < FeatureLevel::CURRENT)
-        {
-            // The previous release does not know this outcome.
-            for event in events
-                .iter_mut()
-                .filter(|event| event.outcome == LeaseOutcome::GIVEN_UP)
-            {
-                event.outcome = LeaseOutcome::Finished;
-            }
-        }
+    pub(crate) fn request(&mut self, request: ClientRequest, now: Monotonic) {
         match &mut self.role {
             Role::Leader(leader) => leader.request(request, now),
             Role::Follower(proxy) => proxy.request(request, now),

@@ -85,7 +85,7 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
         Operation::Change(change, options) => Asked::Change(messages::Change {
             request: options.request,
             dry_run: options.dry_run,
-            from_nsqadmin: options.nsqadmin_nodes > 0,
+            from_nsqadmin: options.is_from_nsqadmin(),
             nsqadmin_nodes: options.nsqadmin_nodes,
             as_of: options.as_of.map(bound_to_wire),
             channel: change.channel().map(ToString::to_string),

@@ -41,7 +41,7 @@ pub fn key_rows(state: &TopicState, index: LogIndex, batch: &BatchView) -> Vec<(
     };
     let mut rows = Vec::new();
     // A key counts while its message is unfinished, and the first row goes with the first entry.
-    if state.has_unclaimed() && state.retained.last_index() == Some(index) {
+    if state.has_level_18() && state.retained.last_index() == Some(index) {
         for message in batch.retained().map(MessageView::from) {
             if let Some(key) = &message.keys.dedup {
                 rows.push((key.of_rewritten().bytes().clone(), row(&message, Duration::ZERO)));

@@ -172,6 +172,8 @@ pub(crate) struct UploadedTopic {
     pub(crate) next_seq: u64,
     /// The steps in the ids of its messages: the number and the id of the first message behind each.
     pub(crate) id_steps: Vec<(u64, u64)>,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) id_offset: u64,
     /// Every id up to here may belong to a message that came after the backup.
     pub(crate) ids_used: u64,
     /// Terms below it are those of the group that was backed up.
@@ -185,6 +187,10 @@ pub(crate) struct UploadedTopic {
     /// If hosts should resend: the term of the log's last leader. From feature level 14 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) resend_after_term: Option<u64>,
+}
+
+pub(super) const fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// Longest text that a node may announce of itself. Names of machines have at most 255 bytes.

@@ -18,6 +18,9 @@ pub struct FirstSetUp {
     /// Whether it has the topic with all its channels, as from `apply`, so that no further requests are expected.
     #[serde(default, rename = "whole", skip_serializing_if = "std::ops::Not::not")]
     pub is_whole: bool,
+    /// Whether it is of the audit topic. From feature level 18 on.
+    #[serde(default, rename = "audit", skip_serializing_if = "std::ops::Not::not")]
+    pub is_audit: bool,
 }
 
 impl FirstSetUp {
@@ -32,6 +35,7 @@ impl FirstSetUp {
                 .map(|channel| (channel.name.to_string(), values_of(&channel.changes)))
                 .collect(),
             is_whole: false,
+            is_audit: false,
         }
     }
 

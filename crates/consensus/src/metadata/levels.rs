@@ -20,3 +20,5 @@ pub(super) const LEVEL_15: FeatureLevel = FeatureLevel::new(15);
 pub(super) const LEVEL_16: FeatureLevel = FeatureLevel::new(16);
 /// A topic has as many replicas as its factor and the nodes allow, also an even number.
 pub(super) const LEVEL_17: FeatureLevel = FeatureLevel::new(17);
+/// Each new topic gets a range of ids.
+pub(super) const LEVEL_18: FeatureLevel = FeatureLevel::new(18);

@@ -46,7 +46,8 @@ impl UploadSource {
 
     pub(super) fn check_numbers(&self) -> Result<(), UploadError> {
         let highest_step = self.ids.steps().last().map_or(0, |(_, id)| *id);
-        if self.ids.is_consistent() && highest_step < NUMBER_MAX && self.seq_base.get() < NUMBER_MAX {
+        let highest = highest_step.max(self.seq_base.get()).saturating_add(self.ids.offset());
+        if self.ids.is_consistent() && highest < NUMBER_MAX {
             return Ok(());
         }
         Err(UploadError::Invalid("no topic has such ids".to_owned()))
@@ -198,6 +199,7 @@ impl Upload {
             seq_base: self.source.seq_base.get(),
             next_seq: log.next_seq.get(),
             id_steps: steps.map(|(first, id)| (first.get(), *id)).collect(),
+            id_offset: self.source.ids.offset(),
             // No topic has had a million messages in every second, so the clock's microseconds are above all its ids.
             ids_used: self.context.clocks.now(&voters).as_nanos() / 1000,
             first_term: log.first_term.get(),

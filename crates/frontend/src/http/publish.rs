@@ -24,6 +24,7 @@ use nsquorum_protocol::{
 use nsquorum_topic::{KeyError, LogTime, NewMessage};
 
 use super::bodies::ArrivedBody;
+use super::delays::DelayError;
 use super::{HttpFrontend, HttpResult, query, refusal};
 
 /// Hashing more takes about a millisecond.
@@ -47,12 +48,14 @@ impl HttpFrontend {
             (Ok(keys), Some(header)) => keys.with_idempotency_key(header.as_bytes()),
             (Err(why), _) => return Ok(self.refuse_keys(request, why)),
         };
-        let defer_ms = match self.defer_argument(&arguments, &topic).await? {
+        let defer_ms = match self.defer_argument(&arguments, &topic).await {
             Ok(defer_ms) => defer_ms,
-            Err(why) => {
+            Err(error) => {
                 // nsqd creates the topic before it looks at the delay.
-                self.create(request, &topic).await?;
-                return Ok(self.refuse_delay(request, &why));
+                if matches!(error, DelayError::Invalid(_)) {
+                    self.create(request, &topic).await?;
+                }
+                return self.refuse_delay(request, error);
             }
         };
         let admitted = self
@@ -118,9 +121,9 @@ impl HttpFrontend {
             Ok(keys) => keys,
             Err(why) => return Ok(self.refuse_keys(request, why)),
         };
-        let defer_ms = match self.defer_argument(&arguments, &topic).await? {
+        let defer_ms = match self.defer_argument(&arguments, &topic).await {
             Ok(defer_ms) => defer_ms,
-            Err(why) => return Ok(self.refuse_delay(request, &why)),
+            Err(error) => return self.refuse_delay(request, error),
         };
         let is_binary = arguments.boolean("binary") == Some(true);
         if !is_binary && let Some(coding) = compression_of(request, &body.bytes) {
@@ -162,6 +165,10 @@ impl HttpFrontend {
         let arguments = query(request)?;
         let topic = topic_argument(&arguments, "INVALID_ARG_TOPIC")?;
         let channel = channel_argument(&arguments)?;
+        if arguments.get("defer").or(arguments.get("delay")).is_some() {
+            let why = "/channel/mpub takes no delay".to_owned();
+            return self.refuse_delay(request, DelayError::Invalid(why));
+        }
         // It may just have been created through another node.
         if !self.broker.cluster().has_topic(&topic)
             && let Err(error) = self.broker.cluster().catch_up().await

@@ -9,6 +9,7 @@ use nsquorum_protocol::{Call, CallBody, GivenKeys, Headers, InvalidCall, Invalid
 use serde::Serialize;
 
 use super::bodies::ArrivedBody;
+use super::delays::DelayError;
 use super::publish::publish_error;
 use super::{HttpFrontend, HttpResult, query, refusal};
 
@@ -74,8 +75,11 @@ impl HttpFrontend {
         given.call = given.call.map(|call| self.with_true_age(call));
         let delays = messages.iter().map(|(_, defer_ms)| *defer_ms);
         let (delay_ms, place) = delays.zip(1_usize..).max().unwrap_or_default();
-        if let Err(why) = self.check_delay(delay_ms, &topic).await? {
-            return Ok(self.refuse_delay(request, &format!("{why} (message {place} of the batch)")));
+        if let Err(mut error) = self.check_delay(delay_ms, &topic).await {
+            if let DelayError::Invalid(why) = &mut error {
+                why.push_str(&format!(" (message {place} of the batch)"));
+            }
+            return self.refuse_delay(request, error);
         }
         let (id, duplicates) = match self.publish(request, (&topic, None, given), messages, admitted).await {
             Ok(Receipt::Checked { id, duplicates }) => (Some(id), Some(duplicates)),

@@ -38,6 +38,16 @@ pub(crate) async fn raw(node: &TestNode, bytes: &[u8]) -> HttpAnswer {
 }
 
 #[tokio::test]
+async fn a_publish_to_one_channel_refuses_a_delay() {
+    let node = crate::receiving::start().await;
+    for parameter in ["defer", "delay"] {
+        let path = format!("/channel/mpub?topic=t&channel=c&{parameter}=5");
+        let (_, answer) = crate::receiving::post(&node, &path, "x").await;
+        assert_eq!(answer["message"], "INVALID_DEFER");
+    }
+}
+
+#[tokio::test]
 async fn refusals_have_nsqds_codes_in_nsqds_order() {
     let node = TestNode::start().await;
     let max = vec![b'x'; (1 << 20) + 1];

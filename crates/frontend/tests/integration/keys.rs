@@ -12,12 +12,12 @@ async fn get(node: &TestNode, path: &str) -> Value {
     serde_json::from_str(&answer.body).expect("JSON")
 }
 
-/// `topic id by` of each hit.
+/// `topic id by` of each hit, with the id's place in its topic's range.
 fn hits(page: &Value) -> Vec<String> {
     let hit = |hit: &Value| {
         let [topic, id, by] =
             [&hit["topic"], &hit["message"]["id"], &hit["by"]].map(|field| field.as_str().expect("text"));
-        format!("{topic} {} {by}", id.trim_start_matches('0'))
+        format!("{topic} {} {by}", id[6..].trim_start_matches('0'))
     };
     page["hits"].as_array().expect("a page").iter().map(hit).collect()
 }
@@ -31,11 +31,11 @@ async fn a_search_goes_by_keys_ids_and_bodies_and_is_complete_only_at_its_end() 
     let first = get(&node, "/api/v1/find?q=2").await;
     assert_eq!(
         hits(&first)[..5],
-        ["u 1 key", "t 2 id", "u 2 id", "t 19 text", "t 18 text"]
+        ["u 1 key", "t 2 id", "t 19 text", "t 18 text", "t 17 text"]
     );
     let after = format!("/api/v1/find?q=2&after={}", first["next"].as_str().unwrap());
     let last = get(&node, &after).await;
-    assert_eq!(hits(&last)[7..], ["t 1 text", "u 3 text", "u 1 key"]);
+    assert_eq!(hits(&last)[6..], ["t 1 text", "u 3 text", "u 1 key"]);
     assert_eq!(
         json!([first["complete"], last["complete"], last["scanned"], last["next"]]),
         json!([false, true, 28, null])
@@ -52,8 +52,9 @@ async fn a_search_goes_by_keys_ids_and_bodies_and_is_complete_only_at_its_end() 
     post(&node, "/pub?topic=t", "01").await;
     assert_eq!(
         hits(&get(&node, "/api/v1/find?q=01").await)[..2],
-        ["t 1a text", "0 1 id"]
+        ["t 1a text", "t 1 id"]
     );
+    assert_eq!(hits(&get(&node, "/api/v1/find?q=20000000002").await), ["u 2 id"]);
 }
 
 #[tokio::test]

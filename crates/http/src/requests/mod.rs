@@ -410,8 +410,8 @@ fn pass_essence(line: &[u8], output: &mut BytesMut) {
         output.extend_from_slice(b"Accept: text/html\r\n");
     } else if name.eq_ignore_ascii_case(b"accept") && value.starts_with(NSQ_MEDIA_TYPE.as_bytes()) {
         output.extend_from_slice(format!("Accept: {NSQ_MEDIA_TYPE}\r\n").as_bytes());
-    } else if name.eq_ignore_ascii_case(b"user-agent") && !value.starts_with(GO_USER_AGENT.as_bytes()) {
-        output.extend_from_slice(b"User-Agent: other\r\n");
+    } else if name.eq_ignore_ascii_case(b"user-agent") && value.starts_with(GO_USER_AGENT.as_bytes()) {
+        output.extend_from_slice(format!("User-Agent: {GO_USER_AGENT}\r\n").as_bytes());
     } else if name.eq_ignore_ascii_case(b"cookie") {
         let cookies = value.split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
         let is_session =
@@ -422,10 +422,10 @@ fn pass_essence(line: &[u8], output: &mut BytesMut) {
     }
 }
 
-/// nsqadmin asks for NSQ's media type, and leaves Go's user agent as it is. The filter has left that one out.
+/// nsqadmin asks for NSQ's media type, and leaves Go's user agent as it is.
 pub fn is_from_nsqadmin(request: &crate::Request) -> bool {
-    let headers = request.headers();
-    headers.get("accept").is_some_and(|value| value == NSQ_MEDIA_TYPE) && !headers.contains_key("user-agent")
+    let has = |name: &str, wanted: &str| request.headers().get(name).is_some_and(|value| value == wanted);
+    has("accept", NSQ_MEDIA_TYPE) && has("user-agent", GO_USER_AGENT)
 }
 
 /// Passes a request line on. The address is what stands between its first two spaces.

@@ -22,7 +22,7 @@ use super::{groups, views};
 pub(crate) struct DeadCommands {
     #[command(subcommand)]
     command: DeadCommand,
-    /// Only the dead letters that a client has given up: it has finished them at their sixth delivery or later.
+    /// Only the dead letters that a client has given up: it has finished them at its limit of attempts.
     /// They may have been handled, so a redrive without this flag leaves them.
     #[arg(long, global = true)]
     given_up: bool,

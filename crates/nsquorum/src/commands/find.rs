@@ -109,7 +109,7 @@ async fn reach(topic: Option<&TopicName>, nodes: &Nodes) -> anyhow::Result<Strin
     };
     let found = next_page(nodes, topic, &mut first, false).await?;
     let since = time(found.first().context("the oldest message has just expired")?.timestamp);
-    Ok(if oldest == Id::FIRST {
+    Ok(if oldest.is_first_of_topic() {
         format!("the search goes back to {since}, when {topic} got its first message")
     } else {
         format!("the search goes back to {since}: {topic} has no older messages, unless they are unfinished")

@@ -6,13 +6,17 @@ use crate::Seq;
 
 /// The ids of a topic's messages. They rise with the messages' numbers, and none is ever used twice.
 ///
-/// An id is the message's number, until the topic begins anew from what is left of it: recovered from a lost majority,
-/// or restored from a backup. Messages may be missing then whose ids somebody has seen. So the ids take a step there,
-/// while the numbers go on: what reads the log counts on them.
+/// Apart from its offset, an id is the message's number, until the topic begins anew from what is left of it: recovered
+/// from a lost majority, or restored from a backup. Messages may be missing then whose ids somebody has seen. So the
+/// ids take a step there, while the numbers go on: what reads the log counts on them.
+///
+/// Clients see each id with the topic's *offset* added, so that two topics give out different ids. Steps, epochs and
+/// the marks of forwarding nodes have no offset, because a restore compares them with the clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MessageIds {
     /// The first message behind each step, and its id. Both rise.
     steps: Arc<[(Seq, u64)]>,
+    offset: u64,
 }
 
 impl MessageIds {
@@ -21,7 +25,25 @@ impl MessageIds {
     pub fn with_steps(steps: impl IntoIterator<Item = (Seq, u64)>) -> Self {
         Self {
             steps: steps.into_iter().collect(),
+            offset: 0,
         }
+    }
+
+    /// Adds `offset` to each id, in place of the present offset.
+    #[must_use]
+    pub fn with_offset(self, offset: u64) -> Self {
+        Self { offset, ..self }
+    }
+
+    /// The ids as forwarding nodes and the metadata know them.
+    #[must_use]
+    pub fn without_offset(&self) -> Self {
+        self.clone().with_offset(0)
+    }
+
+    /// What is added to each id.
+    pub const fn offset(&self) -> u64 {
+        self.offset
     }
 
     /// The first message behind each step, and its id.
@@ -46,10 +68,11 @@ impl MessageIds {
     /// The id of the message with this number.
     pub fn of(&self, seq: Seq) -> u64 {
         let step = self.steps.iter().rev().find(|(first, _)| *first <= seq);
-        step.map_or(seq.get(), |(first, id)| id.saturating_add(seq.get() - first.get()))
+        let id = step.map_or(seq.get(), |(first, id)| id.saturating_add(seq.get() - first.get()));
+        id.saturating_add(self.offset)
     }
 
-    /// The first id since the topic was created with this `seq_base`, or last restored.
+    /// The first id since the topic was created with this `seq_base`, or last restored. It has no offset.
     pub fn epoch(&self, seq_base: Seq) -> u64 {
         self.steps
             .last()
@@ -58,7 +81,10 @@ impl MessageIds {
 
     /// The number of the first message with this id or a later one.
     pub fn seq_from(&self, id: u64) -> Seq {
-        let behind_gap = self.steps.iter().find(|(_, first_id)| *first_id > id);
+        let Some(plain) = id.checked_sub(self.offset) else {
+            return Seq::new(1);
+        };
+        let behind_gap = self.steps.iter().find(|(_, first_id)| *first_id > plain);
         self.seq_of(id)
             .or(behind_gap.map(|(first, _)| *first))
             .unwrap_or(Seq::new(u64::MAX))
@@ -66,10 +92,11 @@ impl MessageIds {
 
     /// The number of the message with this id; `None` for an id that no message has.
     pub fn seq_of(&self, id: u64) -> Option<Seq> {
-        let step = self.steps.iter().rev().find(|(_, first_id)| *first_id <= id);
+        let plain = id.checked_sub(self.offset)?;
+        let step = self.steps.iter().rev().find(|(_, first_id)| *first_id <= plain);
         let seq = match step {
-            Some((first, first_id)) => first.get().checked_add(id - first_id)?,
-            None => id,
+            Some((first, first_id)) => first.get().checked_add(plain - first_id)?,
+            None => plain,
         };
         (self.of(Seq::new(seq)) == id).then_some(Seq::new(seq))
     }
@@ -83,6 +110,14 @@ mod tests {
     fn an_id_is_the_number_until_there_is_a_step() {
         let ids = MessageIds::default();
         assert_eq!((ids.of(Seq::new(7)), ids.seq_of(7)), (7, Some(Seq::new(7))));
+    }
+
+    #[test]
+    fn an_id_of_another_topics_range_is_nobodys_here() {
+        let ids = MessageIds::with_steps([(Seq::new(5), 100)]).with_offset(1_000);
+        assert_eq!([4, 5].map(|seq| ids.of(Seq::new(seq))), [1_004, 1_100]);
+        assert_eq!([4, 1_004].map(|id| ids.seq_of(id)), [None, Some(Seq::new(4))]);
+        assert_eq!([4, 1_050].map(|id| ids.seq_from(id).get()), [1, 5]);
     }
 
     #[test]

@@ -4,8 +4,8 @@ use nsquorum_ids::FeatureLevel;
 
 use super::step::Step;
 use super::versions::{
-    VERSION_ALL_GIVEN_UP, VERSION_FAILURES, VERSION_LEASES, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS,
-    VERSION_STORED_ORDER_KEYS, VERSION_TERM_STARTS, VERSION_UNCLAIMED, VERSION_WITNESSES,
+    VERSION_ALL_GIVEN_UP, VERSION_FAILURES, VERSION_LEASES, VERSION_LEVEL_18, VERSION_REQUESTS, VERSION_RETAINED,
+    VERSION_SET_UPS, VERSION_STORED_ORDER_KEYS, VERSION_TERM_STARTS, VERSION_WITNESSES,
 };
 use crate::batch::MESSAGE_ROW_BYTES;
 use crate::channel::milestones::{EventPosition, Happening};
@@ -64,7 +64,7 @@ impl TopicState {
         }
         self.queue.skip_time(before, self.clock.time);
         self.copies.skip(before, self.clock.time);
-        if self.has_unclaimed() {
+        if self.has_level_18() {
             self.calls.skip(before, self.clock.time);
         }
         self.runs.end(self.next_seq());
@@ -91,7 +91,7 @@ impl TopicState {
     pub fn rehearse(&mut self, set_up: &SetUp) -> Result<(), Vec<RefusedPart>> {
         let outcome = self.config.outcome_of(&self.queue, set_up)?;
         let mut effects = Vec::new();
-        self.version = self.version.max(VERSION_UNCLAIMED);
+        self.version = self.version.max(VERSION_LEVEL_18);
         let mut step = self.step(0, FeatureLevel::CURRENT, &mut effects);
         self.config.adopt(&mut self.queue, outcome, &mut step);
         self.version = step.version;
@@ -142,7 +142,7 @@ impl TopicState {
             _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= LEVEL_14 => false,
             _ if !self.has_witnesses() && event.feature_level() >= LEVEL_15 => false,
             _ if self.version < VERSION_ALL_GIVEN_UP && event.feature_level() >= LEVEL_17 => false,
-            _ if !self.has_unclaimed() && event.feature_level() >= LEVEL_18 => false,
+            _ if !self.has_level_18() && event.feature_level() >= LEVEL_18 => false,
             _ if self.version < VERSION_LEASES && event.feature_level() >= LEVEL_16 => false,
             Event::Finish { ranges, .. }
             | Event::Drop { ranges, .. }
@@ -179,7 +179,7 @@ impl TopicState {
             }
             if self.is_possible(&event, header) {
                 if let Some(mark) = mark
-                    && (self.has_unclaimed() || self.config.check_window_of(&event).is_ok())
+                    && (self.has_level_18() || self.config.check_window_of(&event).is_ok())
                     && let Ok(impact) = self.impact_of(&event, self.clock.time)
                 {
                     self.requests.record(mark, self.clock.time, impact);
@@ -270,7 +270,7 @@ impl TopicState {
             self.calls.note_forgotten(self.last_batch_before_calls());
         }
         if level >= LEVEL_18 {
-            self.version = self.version.max(VERSION_UNCLAIMED);
+            self.version = self.version.max(VERSION_LEVEL_18);
         }
     }
 
@@ -297,7 +297,7 @@ impl TopicState {
     /// Drops what time and floors have passed.
     fn settle(&mut self) {
         self.requests.expire(self.clock.time);
-        self.calls.expire(self.clock.time, self.has_unclaimed());
+        self.calls.expire(self.clock.time, self.has_level_18());
         let floor = self.log_floor();
         let next_seq = self.next_seq();
         self.queue.channels.trim_endings(floor, next_seq);
@@ -357,7 +357,7 @@ impl TopicState {
             } => self
                 .queue
                 .requeue((channel, seq), attempts, not_before, (cause, consumer), step),
-            Event::Call(call) => self.calls.record(call, step.time, step.has_unclaimed()),
+            Event::Call(call) => self.calls.record(call, step.time, step.has_level_18()),
             Event::ForgetCalls { count } => self.calls.forget_oldest(count.min(self.calls.old_count(step.time))),
             Event::DropUnclaimed { ranges } => self.queue.unclaimed.remove(&ranges),
             Event::Request(_) => step.version = step.version.max(VERSION_REQUESTS),

@@ -75,8 +75,8 @@ use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};
 use super::Counters;
 use super::versions::{
     VERSION_ALL_GIVEN_UP, VERSION_EMPTY, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES,
-    VERSION_RELEASED, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS, VERSION_SETTINGS, VERSION_TERM_STARTS,
-    VERSION_UNCLAIMED, VERSION_WITNESSES,
+    VERSION_LEVEL_18, VERSION_RELEASED, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS, VERSION_SETTINGS,
+    VERSION_TERM_STARTS, VERSION_WITNESSES,
 };
 use crate::format::{Reader, put_option, read_option};
 use crate::forwarding::forwarded::Forwarded;
@@ -192,7 +192,7 @@ impl TopicState {
         if version >= VERSION_ALL_GIVEN_UP {
             self.calls.encode(&mut out);
         }
-        if version >= VERSION_UNCLAIMED {
+        if version >= VERSION_LEVEL_18 {
             self.queue.unclaimed.encode(&mut out);
         }
         out
@@ -223,7 +223,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_UNCLAIMED).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_LEVEL_18).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
@@ -311,7 +311,7 @@ impl TopicState {
         if version >= VERSION_ALL_GIVEN_UP {
             state.calls = Calls::decode(reader)?;
         }
-        if version >= VERSION_UNCLAIMED {
+        if version >= VERSION_LEVEL_18 {
             state.queue.unclaimed = Unclaimed::decode(reader)?;
         }
         Ok((Layout { version, last_term }, state))

@@ -15,6 +15,7 @@ impl TopicState {
     /// The gap from a mark on, if the topic has come that far without the mark's witness. It then runs on an old copy
     /// of its data. It may lack earlier marks too, so the host asks again.
     pub fn check_witness(&self, witness: Witness, mark: Mark, ids: &MessageIds) -> Option<Gap> {
+        let ids = &ids.without_offset();
         let used_until = self.forwarded.used_until(witness);
         let is_witnessed = used_until.is_some_and(|end| ids.of(end) >= mark.next_id);
         let may_be_forgotten = !self.has_witnesses() || mark.next_id <= ids.of(self.forwarded.forgotten_until());

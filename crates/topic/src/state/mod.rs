@@ -35,7 +35,7 @@ use crate::{
     Calls, Channel, ChannelIncarnation, Copies, DeadLetters, Digest, GivenUp, LeaderStart, LogClock, LogTime, Requests,
     Seq, Settings, Sweep, TermStarts,
 };
-use versions::{VERSION_EMPTY, VERSION_HISTORIES, VERSION_SETTINGS, VERSION_UNCLAIMED, VERSION_WITNESSES};
+use versions::{VERSION_EMPTY, VERSION_HISTORIES, VERSION_LEVEL_18, VERSION_SETTINGS, VERSION_WITNESSES};
 
 pub use channels::Channels;
 pub use config::{Config, RefusedPart};
@@ -237,8 +237,8 @@ impl TopicState {
     }
 
     /// Whether it has had a batch of feature level 18.
-    pub const fn has_unclaimed(&self) -> bool {
-        self.version >= VERSION_UNCLAIMED
+    pub const fn has_level_18(&self) -> bool {
+        self.version >= VERSION_LEVEL_18
     }
 
     /// Whether some message has a lease in the log.

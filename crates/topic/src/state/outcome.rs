@@ -231,10 +231,10 @@ pub enum Refusal {
     )]
     WouldConsumeBacklog,
     /// An ephemeral channel would be the only one of a protected topic.
-    #[error("the topic is protected and has no lasting channel: an ephemeral one would drop its messages")]
+    #[error("the topic is protected and has no lasting channel: an ephemeral one could drop its messages")]
     ProtectedWithoutChannel,
     /// A topic would be protected beside channels that drop its messages.
-    #[error("the topic has only ephemeral channels, which drop its messages: create a lasting one first")]
+    #[error("the topic has only ephemeral channels, which can drop its messages: create a lasting one first")]
     OnlyEphemeralChannels,
 }
 

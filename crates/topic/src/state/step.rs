@@ -2,7 +2,7 @@
 
 use nsquorum_ids::FeatureLevel;
 
-use super::versions::{VERSION_ALL_GIVEN_UP, VERSION_HISTORIES, VERSION_LEASES, VERSION_UNCLAIMED, VERSION_WITNESSES};
+use super::versions::{VERSION_ALL_GIVEN_UP, VERSION_HISTORIES, VERSION_LEASES, VERSION_LEVEL_18, VERSION_WITNESSES};
 use crate::channel::milestones::EventPosition;
 use crate::{Effect, LogTime, Seq};
 
@@ -42,7 +42,7 @@ impl Step<'_> {
         self.version >= VERSION_LEASES
     }
 
-    pub(super) const fn has_unclaimed(&self) -> bool {
-        self.version >= VERSION_UNCLAIMED
+    pub(super) const fn has_level_18(&self) -> bool {
+        self.version >= VERSION_LEVEL_18
     }
 }

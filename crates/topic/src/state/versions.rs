@@ -27,6 +27,6 @@ pub(super) const VERSION_LEASES: u16 = 11;
 /// With any number of given-up messages, messages that were put back, the kinds of failures, and the ids of calls.
 pub(super) const VERSION_ALL_GIVEN_UP: u16 = 12;
 /// With unclaimed messages, and a topic's `http_receive=off`. Keys outlast their window, and calls an outage.
-pub(super) const VERSION_UNCLAIMED: u16 = 13;
+pub(super) const VERSION_LEVEL_18: u16 = 13;
 /// Of releases with directory format 1.
 pub(super) const VERSION_FIRST: u16 = 1;

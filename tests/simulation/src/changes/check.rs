@@ -122,6 +122,8 @@ pub(super) fn check(request: &Request, all: &[Request], logs: &Logs) -> Result<(
             )
         }
         Err(ErrorCode::TopicNotFound) => require(was_absent, "did not find a topic that was there"),
+        // The id was of an earlier topic's range.
+        Err(ErrorCode::MessageNotFound) if was_absent => Ok(()),
         Ok(_) if was_absent && said == Ok(None) && is_of_settings && options.dry_run => Ok(()),
         Ok(_) if !options.dry_run => {
             let had_nothing_to_do = meanwhile.any(|(_, state)| gives_it(state) && is_in_effect(change, state, state));

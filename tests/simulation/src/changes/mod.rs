@@ -33,6 +33,8 @@ pub(crate) struct Changes {
     aims: bool,
     /// Of each topic that has had the name.
     logs: BTreeMap<GroupId, ReplicatedLog>,
+    /// What the latest of them adds to the numbers of its messages.
+    id_offset: u64,
     requests: Vec<Request>,
     /// By their places in `requests`.
     unanswered: Vec<(usize, Receiver<Result<Effect, ErrorCode>>)>,
@@ -49,6 +51,7 @@ impl Changes {
             next_at: Duration::ZERO,
             aims: seed.is_multiple_of(2),
             logs: BTreeMap::new(),
+            id_offset: 0,
             requests: Vec::new(),
             unanswered: Vec::new(),
         }
@@ -68,6 +71,12 @@ impl Changes {
             sent: self.committed(),
             answer: None,
         });
+        let asked = match asked {
+            Asked::Change(TopicChange::Finish(channel, seq), options) => {
+                Asked::Change(TopicChange::Finish(channel, Id(seq.0 + self.id_offset)), options)
+            }
+            other => other,
+        };
         let answer = world.ask(node, |broker| async move {
             match asked {
                 Asked::Change(change, options) => broker
@@ -167,13 +176,17 @@ impl Changes {
     /// Takes what was committed and what was answered. To be called after each tick.
     pub(crate) fn follow(&mut self, world: &World) {
         let topic = topic();
-        for record in world
-            .clusters()
-            .filter_map(|cluster| cluster.metadata().borrow().topic(&topic))
-        {
+        for cluster in world.clusters() {
+            let metadata = Arc::clone(&cluster.metadata().borrow());
+            let Some(record) = metadata.topic(&topic) else {
+                continue;
+            };
             self.logs
                 .entry(record.group)
                 .or_insert_with(|| ReplicatedLog::new(record.group, record.seq_base).with_steps());
+            if self.logs.keys().next_back() == Some(&record.group) {
+                self.id_offset = metadata.ids.message_ids(&topic).offset();
+            }
         }
         for log in self.logs.values_mut().filter(|log| !log.state().is_deleted()) {
             world

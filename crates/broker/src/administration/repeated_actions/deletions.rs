@@ -1,28 +1,30 @@
 //! Tells nsqadmin's Delete from its Tombstone. Both send the same request: one to every node, the other to one node.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 
-use super::REPEATED_WITHIN;
+/// NSQ's nsqlookupd hides a tombstoned node for 45 s, so a Delete in that time leaves it out.
+const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+/// Between the requests of one click. nsqadmin may wait 2 s for a node that does not answer.
+const GAP_MAX: Duration = Duration::from_millis(2500);
 
-/// The nodes at which nsqadmin has asked to delete a topic, in its latest click.
+/// When nsqadmin has last asked each node to delete a topic.
 #[derive(Debug, Default)]
 pub(crate) struct DeletionRequests {
-    nodes: BTreeSet<NodeId>,
-    last_at: Monotonic,
+    asked_at: BTreeMap<NodeId, Monotonic>,
 }
 
 impl DeletionRequests {
-    /// Returns at how many nodes it has asked now.
-    pub(crate) fn add(&mut self, node: NodeId, now: Monotonic) -> usize {
-        if now.since(self.last_at) >= REPEATED_WITHIN {
-            self.nodes.clear();
-        }
-        self.last_at = now;
-        self.nodes.insert(node);
-        self.nodes.len()
+    /// Notes a request, and says whether it completes a Delete: all listed nodes were asked, the last two in one click.
+    pub(crate) fn add(&mut self, node: NodeId, listed_count: usize, now: Monotonic) -> bool {
+        self.asked_at
+            .retain(|other, at| *other != node && now.since(*at) < REMEMBERED_FOR);
+        let follows_another = self.asked_at.values().any(|at| now.since(*at) < GAP_MAX);
+        self.asked_at.insert(node, now);
+        listed_count == 1 || (follows_another && self.asked_at.len() >= listed_count)
     }
 }
 
@@ -30,13 +32,21 @@ impl DeletionRequests {
 mod tests {
     use super::*;
 
-    #[test]
-    fn only_different_nodes_of_one_click_count() {
+    /// Whether each request, by node and second, deletes a topic with three listed nodes.
+    fn deletes<const N: usize>(asked: [(u64, u64); N]) -> [bool; N] {
         let mut requests = DeletionRequests::default();
-        let at = |seconds| Monotonic::START + std::time::Duration::from_secs(seconds);
-        assert_eq!(requests.add(NodeId::new(1), at(100)), 1);
-        assert_eq!(requests.add(NodeId::new(1), at(101)), 1);
-        assert_eq!(requests.add(NodeId::new(2), at(108)), 2);
-        assert_eq!(requests.add(NodeId::new(3), at(118)), 1);
+        asked.map(|(node, second)| requests.add(NodeId::new(node), 3, Monotonic::START + Duration::from_secs(second)))
+    }
+
+    #[test]
+    fn a_delete_takes_effect_at_its_last_node_also_after_a_tombstone() {
+        assert_eq!(deletes([(1, 0), (2, 0), (3, 2)]), [false, false, true]);
+        assert_eq!(deletes([(1, 0), (2, 40), (3, 40)]), [false, false, true]);
+    }
+
+    #[test]
+    fn tombstones_delete_nothing() {
+        assert_eq!(deletes([(1, 0), (2, 3), (3, 6), (3, 7)]), [false; 4]);
+        assert_eq!(deletes([(1, 0), (2, 70), (3, 70)]), [false; 3]);
     }
 }

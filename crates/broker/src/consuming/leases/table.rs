@@ -53,7 +53,7 @@ impl LeaseTable {
         }
     }
 
-    /// The same table, for a client with this user agent.
+    /// Adapts the table to how the client with this user agent gives messages up.
     #[must_use]
     pub fn for_client(self, user_agent: &str) -> Self {
         Self {

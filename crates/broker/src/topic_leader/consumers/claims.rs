@@ -241,16 +241,7 @@ fn reclaim(
                 true
             }
             Some(_) => false,
-            None => {
-                is_possible
-                    && put_in_flight(
-                        dispatcher.channels_mut(),
-                        &shared.topic.state,
-                        consumer,
-                        token,
-                        is_current(token),
-                    )
-            }
+            None => is_possible && put_in_flight(dispatcher, &shared.topic.state, consumer, token, is_current(token)),
         };
         if is_claimed {
             confirmed.insert((token.channel, token.seq));
@@ -268,13 +259,7 @@ fn reclaim(
                 subscription: SubscriptionId(0),
             };
             if event.outcome.is_final() || counts(token) && !is_requeued(&shared.topic.state, token) {
-                put_in_flight(
-                    dispatcher.channels_mut(),
-                    &shared.topic.state,
-                    consumer,
-                    token,
-                    is_current(token),
-                );
+                put_in_flight(dispatcher, &shared.topic.state, consumer, token, is_current(token));
             }
         }
         lease_event(event, dispatcher, shared, now);
@@ -370,16 +355,20 @@ fn is_outdated(state: &TopicState, token: &DeliveryToken) -> bool {
 /// Puts an earlier leader's delivery in flight, unless this leader has delivered the message itself. It `is_current`
 /// if no leader can have delivered the message since.
 fn put_in_flight(
-    channels: &mut Channels,
+    dispatcher: &mut Dispatcher,
     state: &TopicState,
     consumer: ConsumerId,
     token: &DeliveryToken,
     is_current: bool,
 ) -> bool {
-    let (Some(served), Some(channel)) = (channels.get_mut(token.channel), state.channel(token.channel)) else {
+    // Duplicates wait for the claims that come in time, and for no others.
+    let is_late = consumer.node.is_some() && !dispatcher.awaits_claims();
+    let served = dispatcher.channels_mut().get_mut(token.channel);
+    let (Some(served), Some(channel)) = (served, state.channel(token.channel)) else {
         return false;
     };
-    if state.queue.predates_revival(token.channel, token.seq, token.attempts) {
+    let is_republished = is_late && served.republished.contains(token.seq);
+    if is_republished || state.queue.predates_revival(token.channel, token.seq, token.attempts) {
         return false;
     }
     let mut held = InFlight::claimed(consumer, token);

@@ -26,6 +26,9 @@ pub(super) fn decide_finish(event: &LeaseEvent, served: &ServedChannel, channel:
         LeaseOutcome::Finished | LeaseOutcome::HANDLED | LeaseOutcome::GIVEN_UP
     );
     let is_late = is_from_consumer && !holder.is_some_and(|holder| holder.is(&event.token));
+    if is_late && served.republished.contains(event.token.seq) {
+        return FinishVerdict::Lost;
+    }
     if !is_late || !channel.rules().is_ordered {
         return FinishVerdict::Now;
     }

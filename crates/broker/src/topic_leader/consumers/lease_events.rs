@@ -11,7 +11,7 @@ use nsquorum_topic::{
 use super::finishing::{FinishVerdict, decide_finish, drop_cause};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::statistics::latency::LatencyWindow;
-use crate::topic_leader::delivery::Dispatcher;
+use crate::topic_leader::delivery::{ConsumerId, Dispatcher, ServedChannel};
 use crate::topic_leader::pipeline::{EventsMark, FinishKind, Mark};
 use crate::topic_leader::shared::Shared;
 use crate::topic_shared::topic_context::TopicContext;
@@ -47,6 +47,12 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     let mut event = *event;
     if held.is_some_and(|held| held.is_doubtful) && !event.outcome.is_final() {
         event.outcome = LeaseOutcome::Returned;
+    }
+    let connection = held.filter(|held| held.is(&token) && !held.is_http());
+    if let Some(connection) = connection.map(|held| held.consumer)
+        && topic.state.settings().dedup_key().is_some()
+    {
+        event.outcome = outcome_beside_duplicates(&event, connection, served);
     }
     let holder = match event.outcome {
         LeaseOutcome::Finished | LeaseOutcome::Dropped(_) | LeaseOutcome::Returned => Box::default(),
@@ -108,6 +114,19 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     if is_logged && !is_recorded {
         end_logged_lease(&token, shared);
     }
+}
+
+/// What an event of the connection that holds a message amounts to, on a topic that drops duplicates.
+fn outcome_beside_duplicates(event: &LeaseEvent, connection: ConsumerId, served: &mut ServedChannel) -> LeaseOutcome {
+    let seq = event.token.seq;
+    match event.outcome {
+        LeaseOutcome::TimedOut => served.republished.note_timeout(seq, connection),
+        LeaseOutcome::Finished | LeaseOutcome::HANDLED if served.republished.cancels_fin(seq, connection) => {
+            return LeaseOutcome::Requeued { delay_ms: 0 };
+        }
+        _ => {}
+    }
+    event.outcome
 }
 
 /// How long a message waits that comes back. Its consumer has asked for `delay_ms`.

@@ -35,10 +35,10 @@ pub(super) struct RunningChange {
 impl RunningChange {
     /// `node` was asked for it.
     pub(super) fn new(change: TopicChange, options: ChangeOptions, node: NodeId) -> Self {
-        let click = click_of(&change)
-            .filter(|_| options.nsqadmin_nodes > 0)
-            .unwrap_or_default()
-            .into();
+        let click = match click_of(&change) {
+            Some(click) if options.is_from_nsqadmin() => click.into(),
+            _ => Box::default(),
+        };
         Self {
             change,
             options,
@@ -102,7 +102,7 @@ impl RunningChange {
         }
         self.effect.as_of = self.options.as_of.or(Some(bound));
         self.effect.consumers = self.consumers(leader.dispatcher.channels());
-        if self.may_be_tombstone(leader) {
+        if self.hold_back_possible_tombstone(leader) {
             self.effect.skipped = true;
             return Ok(self.answer(leader));
         }
@@ -130,13 +130,13 @@ impl RunningChange {
         }
     }
 
-    /// Whether nsqadmin has asked to delete the topic, and not yet at all the nodes that it would ask for that.
-    fn may_be_tombstone(&self, leader: &mut Leader<'_>) -> bool {
-        let needed = self.options.nsqadmin_nodes;
-        if self.change != TopicChange::DeleteTopic || self.options.dry_run || needed == 0 {
+    /// Notes nsqadmin's request to delete the topic. True if it is not yet known to come from a Delete.
+    fn hold_back_possible_tombstone(&self, leader: &mut Leader<'_>) -> bool {
+        if self.change != TopicChange::DeleteTopic || self.options.dry_run || !self.options.is_from_nsqadmin() {
             return false;
         }
-        leader.deletion_requests.add(self.mark.node, leader.now) < needed as usize
+        let listed_count = self.options.nsqadmin_nodes as usize;
+        !leader.deletion_requests.add(self.mark.node, listed_count, leader.now)
     }
 
     /// The part of its bound that says what it acts on.

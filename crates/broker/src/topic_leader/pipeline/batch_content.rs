@@ -5,8 +5,8 @@ use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
-    Attempts, BatchBuilder, ChannelIncarnation, Decision, Event, Keys, LeaseChange, LogTime, RequestMark, RequeueCause,
-    Seq, SeqRange, SessionId,
+    Attempts, BatchBuilder, Decision, Event, Keys, LeaseChange, LogTime, RequestMark, RequeueCause, Seq, SeqRange,
+    SessionId,
 };
 use tokio::sync::oneshot;
 
@@ -24,17 +24,8 @@ pub(in crate::topic_leader) struct Verdict {
     pub(in crate::topic_leader) events: Vec<Event>,
     /// The answer, once its batch is applied.
     pub(in crate::topic_leader) result: PublishResult,
-    /// The answer also waits for the end of these deliveries.
-    pub(in crate::topic_leader) held: Vec<HeldOriginal>,
-}
-
-/// The original of a duplicate, which a consumer on the producer's machine may hold.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::topic_leader) struct HeldOriginal {
-    pub(in crate::topic_leader) channel: ChannelIncarnation,
-    pub(in crate::topic_leader) seq: Seq,
-    /// With this delivery. 0 if the leader does not know yet whether anybody holds it.
-    pub(in crate::topic_leader) attempts: Attempts,
+    /// The originals of its duplicates that a consumer on the producer's machine holds. The answer waits for them too.
+    pub(in crate::topic_leader) held: Vec<Seq>,
 }
 
 impl Verdict {

@@ -11,7 +11,7 @@ mod finishes;
 mod proposals;
 mod throttle;
 
-pub(super) use self::batch_content::{CommandResult, EventsMark, HeldOriginal, Mark, Stored, Verdict};
+pub(super) use self::batch_content::{CommandResult, EventsMark, Mark, Stored, Verdict};
 #[cfg(test)]
 pub(super) use self::finishes::{BUSY_FINISHES_MAX, DRAIN_FINISHES_MIN, DRAIN_LINGER};
 pub(super) use self::finishes::{FINISH_LINGER, FinishKind};

@@ -61,7 +61,7 @@ impl Publishing {
     pub(in crate::topic_leader) fn lookup_done(
         &mut self,
         looked_up: Result<Vec<PublishKeys>, StorageError>,
-        dispatcher: &Dispatcher,
+        dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
     ) -> ControlFlow<LeadershipEnd> {
         if !self.deduplication.end() {
@@ -93,12 +93,13 @@ impl Publishing {
             now: state.wall_time_at(clock),
             room_bytes: state.settings().max_bytes().map_or(u64::MAX, room),
         };
-        for looked_up in looked_up {
-            if let Err(error) = self.deduplication.decide(looked_up, shared.pipeline, &mut known) {
-                return self.cannot_look_up(&error, shared);
-            }
+        let decide = |looked_up| self.deduplication.decide(looked_up, shared.pipeline, &mut known);
+        let decided = looked_up.into_iter().try_for_each(decide);
+        dispatcher.note_republished(&std::mem::take(&mut self.deduplication.originals), state);
+        match decided {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(error) => self.cannot_look_up(&error, shared),
         }
-        ControlFlow::Continue(())
     }
 
     /// Refuses the first publish that waits, unless another replica takes over. The next lookup goes on behind it.
@@ -126,7 +127,8 @@ impl Publishing {
             .deduplication
             .begin(shared.pipeline, &shared.topic.state, shared.context)
         {
-            let (term, lookup) = (shared.topic.term, Box::new(lookup));
+            let term = shared.topic.term;
+            let lookup = Box::new(lookup);
             shared.outputs.read(ReaderJob::LookUpKeys { term, lookup });
         }
     }

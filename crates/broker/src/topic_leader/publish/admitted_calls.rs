@@ -35,7 +35,10 @@ pub(super) struct AdmittedCalls {
 pub(super) fn call_of(publish: &Publish, known: &PublishInputs<'_>) -> Option<Call> {
     let is_key_given = known.state.settings().dedup_key().is_some_and(KeyRule::is_given);
     let is_dedup_key = is_key_given && publish.given.idempotency_key.is_some();
-    let mut call = publish.given.call.filter(|_| !is_dedup_key)?;
+    if is_dedup_key {
+        return None;
+    }
+    let mut call = publish.given.call?;
     if known.feature_level < FeatureLevel::CURRENT {
         call.request_id = None;
     }
@@ -76,6 +79,10 @@ impl AdmittedCalls {
         let first_of = |id: u128| self.firsts.get(&id).copied().or(known.state.calls().first_of(id));
         // A try from before feature level 18 is known by its `id`.
         let first = call.request_id.and_then(first_of).or_else(|| first_of(call.id))?;
+        // An operator has released its key so that the message can be published again.
+        if publish.messages.len() == 1 && known.state.queue.released().contains(first) {
+            return None;
+        }
         let receipt = Receipt::Checked {
             id: known.id(first),
             duplicates: u32::try_from(publish.messages.len()).unwrap_or(u32::MAX),

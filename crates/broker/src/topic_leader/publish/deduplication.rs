@@ -11,12 +11,11 @@ use nsquorum_topic::{Seq, SessionVerdict, TopicState};
 
 use super::admitted_calls::{AdmittedCalls, call_of, is_remembered};
 use super::admitted_keys::AdmittedKeys;
-use super::held_duplicates::held_originals;
 use super::verdict_draft::{Observations, PublishInputs, VerdictDraft};
 use crate::publishing::publish::{PublishError, Receipt};
 use crate::publishing::publisher::Overdue;
 use crate::topic_leader::pipeline::{Pipeline, Verdict};
-use crate::topic_leader::reads::{KeyLookup, LastBatch, PublishKeys, PublishToLookUp, ReadError};
+use crate::topic_leader::reads::{IndexAnswer, KeyLookup, LastBatch, PublishKeys, PublishToLookUp, ReadError};
 use crate::topic_shared::topic_context::TopicContext;
 use crate::topic_shared::topic_input::Publish;
 
@@ -36,6 +35,12 @@ enum Job {
     Obsolete,
 }
 
+/// What the index has under the keys of a publish.
+fn index_answers(looked_up: &PublishKeys) -> impl Iterator<Item = &IndexAnswer> {
+    let messages = looked_up.iter().flatten();
+    messages.flat_map(|message| message.first.iter().chain(&message.second))
+}
+
 /// The log as it was when the last lookup began.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LogSeen {
@@ -49,8 +54,7 @@ impl LogSeen {
         if self.last_rewrite == state.retained.last_index() {
             return false;
         }
-        let messages = looked_up.iter().flatten().flatten();
-        let mut answers = messages.flat_map(|message| message.first.iter().chain(&message.second));
+        let mut answers = looked_up.iter().flat_map(index_answers);
         answers.any(|answer| self.last_rewrite.is_none() || answer.is_same.is_err())
     }
 }
@@ -64,6 +68,8 @@ pub(super) struct Deduplication {
     job: Job,
     last_batch: LastBatch,
     pub(super) log_seen: LogSeen,
+    /// The stored messages whose duplicates the last verdicts have dropped. The channels have yet to be told.
+    pub(super) originals: Vec<Seq>,
     pub(in crate::topic_leader) observations: Observations,
 }
 
@@ -204,12 +210,16 @@ impl Deduplication {
         };
         let (mut verdict, changes) = draft.finish(receipt);
         // A call that stores nothing is left to its dedup keys. So is one that may yet fail: its retry must wait.
-        if let Some(call) = call.filter(|_| verdict.stored_count() > 0 && verdict.held.is_empty()) {
+        if let Some(call) = call
+            && verdict.stored_count() > 0
+            && verdict.held.is_empty()
+        {
             verdict.events.push(self.calls.add(call, first.unwrap_or(begin), begin));
         }
         self.observations = changes.observations;
         known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
         self.admitted.add(changes.holders);
+        self.originals.extend(changes.originals);
         Ok(verdict)
     }
 }
@@ -218,13 +228,13 @@ impl Deduplication {
 fn verdict_on_stored(publish: &Publish, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> Verdict {
     let mut verdict = Verdict::only(Ok(receipt_of_stored(looked_up, known)));
     let is_known_call = call_of(publish, known).is_some_and(|call| is_remembered(call, known));
-    if let Some(machine) = publish.given.machine.filter(|_| looked_up.len() > 1 && !is_known_call) {
-        let messages = looked_up.iter().flatten();
-        let answers = messages.flat_map(|message| message.first.iter().chain(&message.second));
-        for row in answers.filter_map(|answer| answer.row) {
-            let originals = held_originals(Seq::new(row.seq), machine, known.state, known.dispatcher);
-            verdict.held.extend(originals);
-        }
+    let machine = publish.given.machine;
+    if machine.is_some() && looked_up.len() > 1 && !is_known_call {
+        let rows = index_answers(looked_up).filter_map(|answer| answer.row);
+        let originals = rows.map(|row| Seq::new(row.seq));
+        verdict
+            .held
+            .extend(originals.filter(|seq| known.is_held(*seq, machine)));
     }
     verdict
 }

@@ -2,79 +2,39 @@
 //!
 //! The producer may be this very consumer, which retries by publishing the message again. After an `OK` it would finish
 //! the original, and the message would be gone. It waits for its answer instead, and gets an error.
+//! A consumer whose delivery has timed out holds nothing. Its late finish is refused instead: see `Republished`.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use nsquorum_api::Id;
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{Attempts, Seq, TopicState};
+use nsquorum_topic::{Seq, TopicState};
 
 use crate::publishing::publish::{PublishError, PublishResult, Receipt};
 use crate::publishing::publisher::ConnectionPlace;
-use crate::topic_leader::delivery::{Dispatcher, InFlight};
-use crate::topic_leader::pipeline::{HeldOriginal, Verdict};
+use crate::topic_leader::delivery::Dispatcher;
+use crate::topic_leader::pipeline::Verdict;
 use crate::topic_leader::shared::Shared;
 use crate::topic_shared::topic_context::TopicContext;
-use crate::topic_shared::topic_input::{BodyRoom, Publish, PublishAnswer};
-use crate::wire::FromLeader;
+use crate::topic_shared::topic_input::{BodyRoom, Publish};
 
 /// With more originals than this in all waiting answers, a further publish fails at once.
 const ORIGINALS_MAX: usize = 65_536;
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
-/// The deliveries of a message that consumers on this machine may hold.
-pub(super) fn held_originals<'a>(
-    seq: Seq,
-    machine: IpAddr,
-    state: &'a TopicState,
-    dispatcher: &'a Dispatcher,
-) -> impl Iterator<Item = HeldOriginal> + 'a {
-    dispatcher.channels().iter().filter_map(move |(channel, served)| {
-        // What a closed connection held stays in flight until its timeout, and no FIN can come for it.
-        let can_finish = |held: &InFlight| held.is_http() || served.consumers.held_by(held.consumer).is_some();
-        let attempts = match served.in_flight.get(&seq) {
-            Some(held) if held.may_be_on(machine) && can_finish(held) => held.attempts,
-            None if may_be_claimed(seq, state, dispatcher) => Attempts::default(),
-            _ => return None,
-        };
-        let is_unfinished = !state.channel(channel)?.is_finished(seq);
-        is_unfinished.then_some(HeldOriginal { channel, seq, attempts })
+/// Whether a consumer on `machine` may hold the message. `None` stands for any machine.
+pub(super) fn is_held(seq: Seq, machine: Option<IpAddr>, state: &TopicState, dispatcher: &Dispatcher) -> bool {
+    // Other nodes have yet to tell a new leader what their consumers hold.
+    let may_be_claimed = dispatcher.awaits_claims() && is_due(seq, state);
+    dispatcher.channels().iter().any(|(id, served)| {
+        let is_unfinished = state.channel(id).is_some_and(|channel| !channel.is_finished(seq));
+        is_unfinished && (may_be_claimed || served.is_held_on(seq, machine))
     })
-}
-
-/// Whether a node may yet tell this new leader that a consumer holds the message.
-pub(super) fn may_be_claimed(seq: Seq, state: &TopicState, dispatcher: &Dispatcher) -> bool {
-    dispatcher.awaits_claims() && is_due(seq, state)
 }
 
 pub(super) fn is_due(seq: Seq, state: &TopicState) -> bool {
     seq < state.readable_end() && state.queue.deferrals.due_of(seq).is_none()
-}
-
-/// A timeout does not end a delivery here, because a worker over HTTP may finish its message afterwards.
-fn has_ended(original: &HeldOriginal, machine: IpAddr, state: &TopicState, dispatcher: &Dispatcher) -> bool {
-    let channel = state.channel(original.channel);
-    let Some(channel) = channel.filter(|channel| !channel.is_finished(original.seq)) else {
-        return true;
-    };
-    let served = dispatcher.channels().get(original.channel);
-    let held = served.and_then(|served| served.in_flight.get(&original.seq));
-    if dispatcher.awaits_claims() || held.is_some_and(|held| held.may_be_on(machine)) {
-        return false;
-    }
-    let requeue = channel.exception(original.seq).filter(|requeue| !requeue.is_suspect);
-    requeue.map_or(Attempts::default(), |requeue| requeue.attempts) >= original.attempts
-}
-
-fn answer(publish: Publish, result: PublishResult, shared: &mut Shared<'_>) {
-    match publish.answer {
-        PublishAnswer::Client(_) => publish.answer_client(result),
-        PublishAnswer::Node { session, number } => {
-            publish.note(&result);
-            shared.send_to_incarnation(session, FromLeader::Answer { number, result });
-        }
-    }
 }
 
 #[derive(Debug)]
@@ -84,7 +44,7 @@ struct Waiting {
     result: PublishResult,
     /// Whether other messages of the publish may be stored.
     is_partly_stored: bool,
-    originals: Vec<HeldOriginal>,
+    originals: Vec<Seq>,
     deadline: Monotonic,
 }
 
@@ -94,14 +54,16 @@ impl Waiting {
         if self.is_partly_stored {
             return PublishError::TimedOut;
         }
-        let seq = self.originals.last().map(|original| original.seq);
-        PublishError::DuplicateInFlight(Id(context.ids.of(seq.unwrap_or_default())))
+        let original = self.originals.last().copied().unwrap_or_default();
+        PublishError::DuplicateInFlight(Id(context.ids.of(original)))
     }
 
-    fn drop_ended(&mut self, state: &TopicState, dispatcher: &Dispatcher) {
+    fn drop_ended(&mut self, state: &TopicState, dispatcher: &mut Dispatcher) {
         let machine = self.publish.given.machine;
-        let is_over = |original: &mut HeldOriginal| machine.is_none_or(|at| has_ended(original, at, state, dispatcher));
-        while self.originals.pop_if(is_over).is_some() {}
+        while let Some(seq) = self.originals.pop_if(|seq| !is_held(*seq, machine, state, dispatcher)) {
+            // A `FIN` may have used up the note from the time of the verdict.
+            dispatcher.note_republished(&[seq], state);
+        }
     }
 }
 
@@ -140,7 +102,7 @@ impl HeldDuplicates {
         };
         if self.original_count > ORIGINALS_MAX {
             let error = waiting.error(shared.context);
-            return answer(waiting.publish, Err(error), shared);
+            return shared.answer(waiting.publish, Err(error));
         }
         self.original_count += waiting.originals.len();
         self.waiting.push(waiting);
@@ -150,7 +112,12 @@ impl HeldDuplicates {
         (!self.waiting.is_empty()).then_some(self.next_look)
     }
 
-    pub(in crate::topic_leader) fn step(&mut self, dispatcher: &Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
+    pub(in crate::topic_leader) fn step(
+        &mut self,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+        now: Monotonic,
+    ) {
         if self.wake_at().is_none_or(|at| now < at) {
             return;
         }
@@ -159,10 +126,10 @@ impl HeldDuplicates {
         for mut waiting in std::mem::take(&mut self.waiting) {
             waiting.drop_ended(&shared.topic.state, dispatcher);
             if waiting.originals.is_empty() {
-                answer(waiting.publish, waiting.result, shared);
+                shared.answer(waiting.publish, waiting.result);
             } else if waiting.deadline <= now {
                 let error = waiting.error(shared.context);
-                answer(waiting.publish, Err(error), shared);
+                shared.answer(waiting.publish, Err(error));
             } else {
                 self.original_count += waiting.originals.len();
                 self.waiting.push(waiting);

@@ -10,7 +10,7 @@ use crate::publishing::publish::{PublishError, PublishResult, Receipt};
 use crate::topic_leader::outputs::Outputs;
 use crate::topic_leader::shared::Shared;
 use crate::topic_shared::topic_input::{BodyRoom, Publish, PublishAnswer};
-use crate::wire::{FromLeader, PublishFrame};
+use crate::wire::PublishFrame;
 
 impl Publishing {
     /// Ends the sessions of nodes that have started again. That waits for a publish, which alone can begin a session:
@@ -144,11 +144,5 @@ pub(super) fn answer_publish(publish: Publish, mut result: PublishResult, shared
     if result == Err(PublishError::DiskFull) && is_stored(&publish, &shared.topic.state) {
         result = Err(PublishError::TimedOut);
     }
-    publish.note(&result);
-    match publish.answer {
-        PublishAnswer::Client(answer) => drop(answer.send(result)),
-        PublishAnswer::Node { session, number } => {
-            shared.send_to_incarnation(session, FromLeader::Answer { number, result })
-        }
-    }
+    shared.answer(publish, result);
 }

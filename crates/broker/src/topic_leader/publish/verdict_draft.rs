@@ -19,13 +19,13 @@ use nsquorum_topic::{
 };
 
 use super::admitted_keys::{AdmittedKeys, Holder};
-use super::held_duplicates::{held_originals, is_due, may_be_claimed};
+use super::held_duplicates::{is_due, is_held};
 use crate::forwarding_state::forward_requests::{Forwarded, ForwardedSource};
 use crate::publishing::publish::{BadMessage, ForwardRefusal, PublishError, PublishResult, Receipt};
 use crate::statistics::figures::Incident;
 use crate::statistics::stats::KeyCounts;
 use crate::topic_leader::delivery::Dispatcher;
-use crate::topic_leader::pipeline::{HeldOriginal, Verdict};
+use crate::topic_leader::pipeline::Verdict;
 use crate::topic_leader::reads::{IndexAnswer, KeysOfMessage, PublishKeys, ReadError, Unkeyed, is_same};
 
 /// What a leader tells operators of its verdicts.
@@ -60,6 +60,11 @@ impl PublishInputs<'_> {
         Id(self.ids.of(seq))
     }
 
+    /// Whether a consumer on this machine may hold the message. `None` stands for any machine.
+    pub(super) fn is_held(&self, seq: Seq, machine: Option<IpAddr>) -> bool {
+        is_held(seq, machine, self.state, self.dispatcher)
+    }
+
     /// A row counts while its message is kept or pending, and not released.
     fn seq_if_kept(&self, row: KeyRow) -> Option<Seq> {
         let seq = Seq::new(row.seq);
@@ -69,12 +74,12 @@ impl PublishInputs<'_> {
 
     /// Whether the row's key outlasts the dedup window, because its message is not finished.
     fn is_pending(&self, row: KeyRow) -> bool {
-        let is_readable = self.state.has_unclaimed() && row.index >= self.first_needed_entry;
+        let is_readable = self.state.has_level_18() && row.index >= self.first_needed_entry;
         is_readable && self.state.queue.is_pending(Seq::new(row.seq))
     }
 
     fn is_from_backup(&self, seq: Seq) -> bool {
-        self.ids.of(seq) < self.ids.epoch(self.state.seq_base())
+        self.ids.without_offset().of(seq) < self.ids.epoch(self.state.seq_base())
     }
 
     fn is_recent(&self, timestamp: LogTime) -> bool {
@@ -125,7 +130,7 @@ pub(super) struct VerdictDraft<'a> {
     duplicates: u32,
     /// The producer's machine, and the originals of its duplicates that a consumer there may hold.
     machine: Option<IpAddr>,
-    held: Vec<HeldOriginal>,
+    held: Vec<Seq>,
     is_from_keeping_host: bool,
     changes: Changes,
 }
@@ -134,6 +139,8 @@ pub(super) struct VerdictDraft<'a> {
 pub(super) struct Changes {
     /// The dedup keys of the new messages.
     pub(super) holders: BTreeMap<Key, Holder>,
+    /// The stored messages whose duplicates were dropped.
+    pub(super) originals: Vec<Seq>,
     /// What the new messages count towards `max_bytes`.
     pub(in crate::topic_leader) bytes: u64,
     pub(in crate::topic_leader) observations: Observations,
@@ -160,6 +167,7 @@ impl<'a> VerdictDraft<'a> {
             is_from_keeping_host: false,
             changes: Changes {
                 holders: BTreeMap::new(),
+                originals: Vec::new(),
                 bytes: 0,
                 observations,
             },
@@ -195,15 +203,16 @@ impl<'a> VerdictDraft<'a> {
                 }
             };
             is_checked &= looked_up.first.is_some();
-            match self.judge_message(message, looked_up)? {
-                Fate::Duplicate(seq) | Fate::Ignored(seq) if message.defer_ms > 0 && self.may_be_held(seq) => {
+            let fate = self.judge_message(message, looked_up)?;
+            self.count_dropped(&fate);
+            match fate {
+                Fate::Duplicate(seq) | Fate::Ignored(seq) if message.defer_ms > 0 && self.known.is_held(seq, None) => {
                     return Ok(Err(PublishError::DuplicateInFlight(self.known.id(seq))));
                 }
                 Fate::Duplicate(seq) | Fate::Ignored(seq) => {
                     first.get_or_insert(seq);
-                    if let Some(machine) = self.machine {
-                        let originals = held_originals(seq, machine, self.known.state, self.known.dispatcher);
-                        self.held.extend(originals);
+                    if self.machine.is_some() && self.known.is_held(seq, self.machine) {
+                        self.held.push(seq);
                     }
                 }
                 Fate::Stored(seq) => _ = first.get_or_insert(seq),
@@ -215,8 +224,8 @@ impl<'a> VerdictDraft<'a> {
             }
         }
         // The answer may yet fail, and the retry would store a message without a key again.
-        if let Some(original) = self.held.first().filter(|_| !is_checked) {
-            return Ok(Err(PublishError::DuplicateInFlight(self.known.id(original.seq))));
+        if !is_checked && let Some(original) = self.held.first() {
+            return Ok(Err(PublishError::DuplicateInFlight(self.known.id(*original))));
         }
         Ok(Ok(match first {
             Some(first) if is_checked => Receipt::Checked {
@@ -256,12 +265,12 @@ impl<'a> VerdictDraft<'a> {
         let mut skipped = Vec::new();
         let mut ignored = Vec::new();
         let mut originals = Vec::new();
+        let ids = self.known.ids.without_offset();
         for ((message, looked_up), source) in messages.iter().zip(looked_up).zip(&forwarded.sources) {
             let number = source.number.get();
-            let known = self.known;
             let original = |seq: Seq| Original {
                 number,
-                id: known.id(seq).0,
+                id: ids.of(seq),
             };
             if accepted_before.is_some_and(|numbers| numbers.contains(source.number)) {
                 self.keys.push(None);
@@ -275,6 +284,7 @@ impl<'a> VerdictDraft<'a> {
                 Ok(looked_up) => self.judge_forwarded(message, looked_up, source)?,
                 Err(unkeyed) => Fate::Refused(unkeyed.why.error.into()),
             };
+            self.count_dropped(&fate);
             match fate {
                 Fate::Stored(_) => {}
                 Fate::Duplicate(seq) => {
@@ -344,9 +354,9 @@ impl<'a> VerdictDraft<'a> {
         let state = self.known.state;
         let original = source
             .original
-            .and_then(|id| state.queue.seq_in_log(id, self.known.ids));
+            .and_then(|id| state.queue.seq_in_log(id, &self.known.ids.without_offset()));
         if let Some(seq) = original.filter(|seq| *seq < state.kept_from()) {
-            return Ok(self.duplicate(seq));
+            return Ok(Fate::Duplicate(seq));
         }
         // Without timestamps, nothing tells a retry from the key's next use. The host keeps it as a dead letter.
         let lacks_timestamp = !source.is_resent && source.first_verdict == FirstVerdict::Stored;
@@ -361,24 +371,14 @@ impl<'a> VerdictDraft<'a> {
             }
         }
         // Some frameworks retry by a deferred publish. It can arrive after the `FIN` of its original, so it is enough
-        // that the original is due. The host keeps it as a dead letter.
-        if message.defer_ms > 0 && !source.is_resent && source.original.is_none() {
-            for lookup in [&looked_up.second, &looked_up.first] {
-                if let Some(earlier) = self.earlier(lookup.as_ref(), message, &looked_up)
-                    && self.is_dropped_for(&earlier)
-                    && is_due(earlier.seq, state)
-                {
-                    return Ok(Fate::Refused(PublishError::DuplicateInFlight(
-                        self.known.id(earlier.seq),
-                    )));
-                }
+        // that the original is due. The forwarding node keeps it as a dead letter.
+        let may_be_retry = message.defer_ms > 0 && !source.is_resent && source.original.is_none();
+        Ok(match self.judge_message(message, looked_up)? {
+            Fate::Duplicate(seq) | Fate::Ignored(seq) if may_be_retry && is_due(seq, state) => {
+                Fate::Refused(PublishError::DuplicateInFlight(self.known.id(seq)))
             }
-        }
-        self.judge_message(message, looked_up)
-    }
-
-    fn is_dropped_for(&self, earlier: &Earlier) -> bool {
-        matches!(earlier.is_same, Ok(true)) || self.known.state.settings().dedup_conflict() == DedupConflict::Ignore
+            fate => fate,
+        })
     }
 
     /// How far the topic has come with the messages that were judged so far.
@@ -386,7 +386,7 @@ impl<'a> VerdictDraft<'a> {
         Mark {
             epoch: self.known.ids.epoch(self.known.state.seq_base()),
             term: self.known.state.last_led_term().get(),
-            next_id: self.known.ids.of(self.next),
+            next_id: self.known.ids.without_offset().of(self.next),
         }
     }
 
@@ -409,7 +409,7 @@ impl<'a> VerdictDraft<'a> {
         if let Some(earlier) = &under_second
             && earlier.is_same.clone()?
         {
-            return Ok(self.duplicate(earlier.seq));
+            return Ok(Fate::Duplicate(earlier.seq));
         }
         let Some(earlier) = self.earlier(looked_up.first.as_ref(), message, &looked_up) else {
             if self.is_key_used_again_since(message, &looked_up) {
@@ -425,13 +425,9 @@ impl<'a> VerdictDraft<'a> {
             on_conflict = DedupConflict::Refuse;
         }
         Ok(match on_conflict {
-            DedupConflict::Ignore if matches!(earlier.is_same, Ok(false)) => {
-                self.changes.observations.counts.ignored_conflicts += 1;
-                self.drop_duplicate();
-                Fate::Ignored(earlier.seq)
-            }
-            DedupConflict::Ignore => self.duplicate(earlier.seq),
-            _ if earlier.is_same? => self.duplicate(earlier.seq),
+            DedupConflict::Ignore if matches!(earlier.is_same, Ok(false)) => Fate::Ignored(earlier.seq),
+            DedupConflict::Ignore => Fate::Duplicate(earlier.seq),
+            _ if earlier.is_same? => Fate::Duplicate(earlier.seq),
             DedupConflict::Refuse => Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq))),
             DedupConflict::Store => {
                 looked_up.first = looked_up.second.take();
@@ -572,29 +568,16 @@ impl<'a> VerdictDraft<'a> {
         Fate::Stored(seq)
     }
 
-    fn duplicate(&mut self, seq: Seq) -> Fate {
-        self.drop_duplicate();
-        Fate::Duplicate(seq)
-    }
-
-    fn drop_duplicate(&mut self) {
+    /// Counts the message if it is dropped for an earlier one.
+    fn count_dropped(&mut self, fate: &Fate) {
+        let (Fate::Duplicate(original) | Fate::Ignored(original)) = fate else {
+            return;
+        };
+        self.changes.originals.push(*original);
+        self.changes.observations.counts.ignored_conflicts += u64::from(matches!(fate, Fate::Ignored(_)));
         self.changes.observations.counts.duplicates += 1;
         self.duplicates = self.duplicates.saturating_add(1);
         self.keys.push(None);
-    }
-
-    /// Whether a consumer on any machine may be about to finish the message. Over HTTP a finish counts after its
-    /// lease has ended, too.
-    fn may_be_held(&self, seq: Seq) -> bool {
-        let PublishInputs { state, dispatcher, .. } = self.known;
-        dispatcher.channels().iter().any(|(id, served)| {
-            let Some(channel) = state.channel(id).filter(|channel| !channel.is_finished(seq)) else {
-                return false;
-            };
-            let has_timed_out = channel.exception(seq).is_some_and(|exception| exception.is_suspect);
-            let may_finish_late = has_timed_out && served.pollers.has_had_any();
-            served.in_flight.contains_key(&seq) || may_finish_late || may_be_claimed(seq, state, dispatcher)
-        })
     }
 
     fn incident(&self, message: &NewMessage, seq: Seq) -> Incident {

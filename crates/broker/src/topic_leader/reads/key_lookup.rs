@@ -338,7 +338,7 @@ fn row_of(
     Some(read(&key.of_rewritten())?.map(newest))
 }
 
-/// The same for a key that an operator has typed, from the disk.
+/// Reads the newest row of a key that an operator has typed from the disk.
 pub(super) fn row_of_any(key: &[u8], log: &dyn TopicLog) -> Result<Option<KeyRow>, StorageError> {
     let found = Key::fitted(key).and_then(|key| row_of(&key, Some(Seq::new(u64::MAX)), log, Source::Disk));
     found.unwrap_or(Ok(None))

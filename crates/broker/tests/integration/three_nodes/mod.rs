@@ -330,8 +330,9 @@ fn nsqadmin_deletes_a_topic_only_by_asking_every_node() {
         cluster.publish(NODES[0], &["kept"]).await.expect("stored");
         for node in NODES {
             cluster.click(node, TopicChange::DeleteTopic).await.expect("200");
-            tokio::time::sleep(Duration::from_secs(11)).await;
+            tokio::time::sleep(Duration::from_secs(3)).await;
         }
+        tokio::time::sleep(Duration::from_secs(60)).await;
         for node in NODES {
             cluster.wait_for_stats(|stats| stats.message_count == 1).await;
             cluster.click(node, TopicChange::DeleteTopic).await.expect("200");

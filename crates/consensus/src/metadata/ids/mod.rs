@@ -1,11 +1,12 @@
-//! Which message ids each topic's name has used. Ids of one name never repeat.
+//! Which message ids each topic's name has used. Ids of one name never repeat, and each new topic has its own range.
 
 mod gaps;
 mod stored_gaps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_ids::FeatureLevel;
+use nsquorum_ids::IDS_PER_RANGE;
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::{MessageIds, Seq};
 
@@ -17,6 +18,9 @@ pub(super) use stored_gaps::Gaps;
 /// Names of deleted topics that are kept. Any client can add more, with ephemeral topics.
 pub(super) const RETIRED_MAX: usize = 10_000;
 
+/// After so many topics the ranges are used again, so that ids stay below 2^63.
+const RANGE_COUNT: u64 = 1 << 22;
+
 /// Which message ids each topic's name has used.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UsedIds {
@@ -24,6 +28,8 @@ pub struct UsedIds {
     pub(super) retired: BTreeMap<String, u64>,
     /// Topics whose ids have gaps: for each gap the number and the id of the next message.
     pub(super) id_steps: BTreeMap<String, Vec<(u64, u64)>>,
+    /// Where the range of each topic and deleted name begins. Names from before feature level 18 have no entry.
+    pub(super) id_offsets: BTreeMap<String, u64>,
     /// Ids up to here may have been used. New topics begin above.
     pub(super) ids_used: u64,
     /// Any name may have used the ids up to here, whatever `retired` says of it. Never above `ids_used`.
@@ -34,9 +40,26 @@ pub struct UsedIds {
 impl UsedIds {
     /// Which ids the topic's messages have.
     pub fn message_ids(&self, topic: &TopicName) -> MessageIds {
-        self.ids_of(topic.as_str())
+        let offset = self.id_offsets.get(topic.as_str()).copied().unwrap_or(0);
+        self.ids_of(topic.as_str()).with_offset(offset)
     }
 
+    /// Gives a new topic the first free range from this number on. A restored topic may have brought that one along.
+    /// A name that is used again keeps its range.
+    pub(super) fn give_range(&mut self, name: &str, number: u64) {
+        let taken = BTreeSet::from_iter(self.id_offsets.values().copied());
+        let mut offsets = (number..number + RANGE_COUNT).map(|number| number % RANGE_COUNT * IDS_PER_RANGE);
+        let free = offsets.find(|offset| !taken.contains(offset)).unwrap_or_default();
+        self.id_offsets.entry(name.to_owned()).or_insert(free);
+    }
+
+    /// Whether no topic has ever counted its ids from 1.
+    pub(super) fn is_first_range_free(&self, topics: &Topics) -> bool {
+        let has_later_range = |name: &String| self.id_offsets.get(name).is_some_and(|offset| *offset > 0);
+        self.ids_used == 0 && topics.keys().chain(self.retired.keys()).all(has_later_range)
+    }
+
+    /// The ids without their offset, as the metadata store them.
     pub(super) fn ids_of(&self, topic: &str) -> MessageIds {
         let steps = self.id_steps.get(topic).into_iter().flatten();
         MessageIds::with_steps(steps.map(|(first, id)| (Seq::new(*first), *id)))
@@ -76,7 +99,7 @@ impl UsedIds {
 
     pub(super) fn end_topic(&mut self, name: &str, seq_base: u64, last_seq: u64) {
         self.close_gaps(name, seq_base);
-        // The next topic of the name counts on from the last id, so its ids are its numbers.
+        // The next topic of the name counts on from the last id, so it needs no steps.
         let last_id = self.ids_of(name).of(Seq::new(last_seq));
         self.id_steps.remove(name);
         self.retire_ids(name, last_id);
@@ -85,6 +108,7 @@ impl UsedIds {
     /// Empties `retired`, and keeps its highest id, above which all new topics begin.
     pub(super) fn forget_deleted_names(&mut self, topics: &Topics, level: FeatureLevel) {
         self.keep_gaps_of_deleted_names(topics);
+        self.id_offsets.retain(|name, _| topics.contains_key(name));
         let highest = std::mem::take(&mut self.retired).into_values().max().unwrap_or(0);
         self.ids_used = self.ids_used.max(highest);
         if level >= LEVEL_13 {
@@ -111,6 +135,11 @@ impl UsedIds {
         self.retire_ids(name, next_id.max(uploaded.ids_used).max(self.ids_used));
         steps.push((uploaded.next_seq, self.retired[name].saturating_add(1)));
         self.id_steps.insert(name.clone(), steps);
+        if uploaded.id_offset > 0 {
+            self.id_offsets.insert(name.clone(), uploaded.id_offset);
+        } else {
+            self.id_offsets.remove(name);
+        }
         if let Some(term) = uploaded.resend_after_term {
             self.add_topic_gap(uploaded, term, self.retired[name]);
         }

@@ -48,7 +48,7 @@ impl MetadataState {
         };
         let last_id = self
             .ids
-            .message_ids(name)
+            .ids_of(name.as_str())
             .of(Seq::new(topic.seq_base.saturating_add(message_count)));
         message_count > 0 && (last_id > self.ids.floor() || last_id >= self.epoch_of(name))
     }

@@ -7,7 +7,7 @@ use nsquorum_ids::NodeId;
 use super::MetadataState;
 use crate::metadata::balance::is_worth_moving;
 use crate::metadata::first_set_up::FirstSetUp;
-use crate::metadata::levels::{LEVEL_4, LEVEL_15};
+use crate::metadata::levels::{LEVEL_4, LEVEL_15, LEVEL_18};
 use crate::metadata::topic_record::StoredTopic;
 
 /// How many more topics one node may begin to lead than the node that began with the fewest. A few topics stay where
@@ -37,6 +37,12 @@ impl MetadataState {
             restored_in: None,
             created_whole: set_up.is_some_and(|set_up| set_up.is_whole),
         };
+        if self.feature_level() >= LEVEL_18 {
+            // The first topic of a cluster's users counts from 1.
+            let is_audit = set_up.is_some_and(|set_up| set_up.is_audit);
+            let is_first = !is_audit && self.ids.is_first_range_free(&self.topics);
+            self.ids.give_range(name, if is_first { 0 } else { topic.group });
+        }
         self.topics.insert(name.to_owned(), topic);
         Ok(())
     }

@@ -5,6 +5,7 @@
 //!
 //! - Only a tombstone makes a node delete a group's data. A group that the metadata do not name stays.
 //! - `id_steps` has pairs of a message's number and its id, from which that topic's ids count on.
+//! - `id_offsets` has what is added to each id of a topic. All other ids here are without it.
 //! - A recovery keeps the pins, but not what each node has announced.
 //! - A deletion that would leave more than 10,000 names in `retired` empties that list, and raises `ids_used` and
 //!   `ids_forgotten` to its highest number.
@@ -18,6 +19,7 @@ use nsquorum_topic::TermStarts;
 use serde::{Deserialize, Serialize};
 
 use super::{Hidden, MetadataState, term_starts};
+use crate::metadata::command::is_zero;
 use crate::metadata::groups::{Groups, Reservation};
 use crate::metadata::hosts::Hosts;
 use crate::metadata::ids::{Gaps, UsedIds};
@@ -63,6 +65,8 @@ struct StoredState {
     placements: Placements,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     id_steps: BTreeMap<String, Vec<(u64, u64)>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    id_offsets: BTreeMap<String, u64>,
     #[serde(default, skip_serializing_if = "is_zero")]
     ids_used: u64,
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -95,10 +99,6 @@ struct StoredState {
     lost_topics: BTreeSet<String>,
 }
 
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
-}
-
 impl From<MetadataState> for StoredState {
     fn from(state: MetadataState) -> Self {
         Self {
@@ -121,6 +121,7 @@ impl From<MetadataState> for StoredState {
             replication_factors: state.nodes.replication_factors,
             placements: state.replicas.placements,
             id_steps: state.ids.id_steps,
+            id_offsets: state.ids.id_offsets,
             ids_used: state.ids.ids_used,
             ids_forgotten: state.ids.ids_forgotten,
             requests: state.requests,
@@ -181,6 +182,7 @@ impl From<StoredState> for MetadataState {
             ids: UsedIds {
                 retired: stored.retired,
                 id_steps: stored.id_steps,
+                id_offsets: stored.id_offsets,
                 ids_used: stored.ids_used,
                 ids_forgotten: stored.ids_forgotten,
                 gaps: stored.gaps,

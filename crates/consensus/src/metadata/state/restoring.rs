@@ -118,6 +118,7 @@ mod tests {
             seq_base: 0,
             next_seq: 10,
             id_steps: vec![(5, 100)],
+            id_offset: 0,
             ids_used: 0,
             first_term: 7,
             is_same_topic: true,
@@ -157,6 +158,22 @@ mod tests {
         assert!(!state.is_restoring(group), "one node is all that it needs");
         delete(&mut state, 9);
         assert_eq!(create(&mut state), 500);
+    }
+
+    #[test]
+    fn a_restored_topic_keeps_its_range_of_ids_and_no_new_topic_gets_it() {
+        let mut state = cluster(1);
+        let id_offset = 3 << 40;
+        let uploaded = UploadedTopic {
+            id_offset,
+            ..uploaded(reserve(&mut state))
+        };
+        apply(&mut state, &MetadataCommand::AddUploadedTopic(uploaded));
+        let ids = state.ids.message_ids(&name());
+        assert_eq!([4, 9, 10].map(|seq| ids.of(Seq::new(seq)) - id_offset), [4, 104, 106]);
+
+        state.ids.give_range("refunds", 3);
+        assert_eq!(state.ids.message_ids(&"refunds".parse().unwrap()).offset(), 4 << 40);
     }
 
     #[test]

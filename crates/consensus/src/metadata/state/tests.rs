@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use nsquorum_environment::WallTime;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::TopicName;
-use nsquorum_topic::Seq;
+use nsquorum_topic::{Seq, SetUp};
 
 use super::MetadataState;
 use super::creating::FIRST_LEADS_AHEAD_MAX;
 use crate::metadata::command::MetadataCommand;
+use crate::metadata::first_set_up::FirstSetUp;
 use crate::metadata::ids::RETIRED_MAX;
 use crate::metadata::nodes::NodeDescription;
 use crate::metadata::topic_record::TopicRecord;
@@ -110,6 +111,57 @@ fn the_encoding_is_canonical_and_refuses_other_versions() {
         .expect("json")
         .replace("\"version\":2", "\"version\":4");
     assert!(MetadataState::decode(newer.as_bytes()).is_err());
+}
+
+fn raise_level(state: &mut MetadataState, level: u16) {
+    for node in 1..=3 {
+        state.apply(&MetadataCommand::AnnounceLevel { node, level }).unwrap();
+    }
+}
+
+fn first_id_of_new_topic(state: &mut MetadataState, name: &str) -> u64 {
+    let first = create(state, name).seq_base.get() + 1;
+    let decoded = MetadataState::decode(&state.encode()).unwrap();
+    decoded.ids.message_ids(&name.parse().unwrap()).of(Seq::new(first))
+}
+
+#[test]
+fn each_topic_has_a_range_of_ids_and_the_first_beside_the_audit_topic_counts_from_1() {
+    let mut state = of_three();
+    raise_level(&mut state, 18);
+    let mut set_up = FirstSetUp::new(&SetUp::default(), 7, NodeId::new(1));
+    set_up.is_audit = true;
+    let create_audit_topic = MetadataCommand::CreateWithSetUp {
+        name: "audit".to_owned(),
+        at: None,
+        avoid: BTreeSet::new(),
+        set_up,
+    };
+    state.apply(&create_audit_topic).unwrap();
+    let first_ids = ["audit", "invoices", "refunds"].map(|name| first_id_of_new_topic(&mut state, name));
+    assert_eq!(first_ids, [(1 << 40) + 1, 1, (3 << 40) + 1]);
+
+    for name in ["invoices", "refunds"] {
+        let delete = MetadataCommand::DeleteTopic {
+            name: name.to_owned(),
+            group: create(&mut state, name).group.get(),
+            last_seq: 9,
+        };
+        state.apply(&delete).unwrap();
+    }
+    let first_ids = ["reminders", "invoices", "refunds"].map(|name| first_id_of_new_topic(&mut state, name));
+    assert_eq!(first_ids, [(4 << 40) + 1, 10, (3 << 40) + 10]);
+}
+
+#[test]
+fn topics_from_before_level_18_keep_their_ids_and_no_later_one_shares_them() {
+    let mut state = of_three();
+    raise_level(&mut state, 17);
+    let first_ids = ["invoices", "refunds"].map(|name| first_id_of_new_topic(&mut state, name));
+    assert_eq!(first_ids, [1, 1]);
+    raise_level(&mut state, 18);
+    let first_ids = ["refunds", "reminders"].map(|name| first_id_of_new_topic(&mut state, name));
+    assert_eq!(first_ids, [1, (3 << 40) + 1]);
 }
 
 #[test]

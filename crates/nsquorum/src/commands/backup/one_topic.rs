@@ -318,6 +318,7 @@ fn source_of(manifest: &Manifest, topic: &TopicName, copy: &TopicCopy) -> Restor
                 id: *id,
             })
             .collect(),
+        id_offset: Some(copy.ids.offset()).filter(|offset| *offset > 0),
         replicas: copy.replicas,
         bytes: copy.bytes,
     }

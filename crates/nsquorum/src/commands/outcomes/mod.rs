@@ -94,7 +94,7 @@ async fn list(nodes: &Nodes, wanted: Wanted, form: Form) -> anyhow::Result<Summa
     let mut is_at_end = false;
     let end = match until {
         Position::Id(until) => until.min(next_id),
-        Position::Begin => Id::FIRST,
+        Position::Begin => Id::LOWEST,
         Position::End | Position::Time(_) => next_id,
     };
     while !is_at_end
@@ -151,10 +151,11 @@ impl Start {
     /// `found` is the first message that the topic still has from there on, or else its next id.
     async fn gaps(&self, nodes: &Nodes, found: Id, next_id: Id) -> anyhow::Result<Gaps> {
         let expected = match self.peek.from {
-            Position::Begin => Id::FIRST,
             Position::End => next_id,
-            Position::Id(id) => id.max(Id::FIRST),
-            Position::Time(_) if found <= Id::FIRST => found,
+            _ if found.is_first_of_topic() => found,
+            Position::Begin => Id::LOWEST,
+            Position::Id(id) => id.max(Id::LOWEST),
+            Position::Time(_) if found < Id::LOWEST => found,
             // The search has passed over the message before it, if that is still there. Otherwise that one may have
             // been of the range too.
             Position::Time(_) => {

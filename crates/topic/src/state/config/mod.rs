@@ -115,7 +115,7 @@ impl Config {
         force: bool,
         step: &mut Step<'_>,
     ) -> Result<Decision, Refusal> {
-        if !step.has_unclaimed() {
+        if !step.has_level_18() {
             self.check_window(changes)?;
         }
         // Replicas of earlier releases do not consider that a seek delivers kept messages again.
@@ -131,7 +131,7 @@ impl Config {
 
     /// Takes settings that are checked, and lets the channels follow them.
     fn adopt_settings(&mut self, queue: &mut Queue, mut settings: Settings, step: &mut Step<'_>) {
-        if !step.has_unclaimed() {
+        if !step.has_level_18() {
             settings.forget_http_receive_off();
         }
         if step.version >= VERSION_SET_UPS && settings.order_key() != self.settings.order_key() {

@@ -86,7 +86,7 @@ impl Config {
         step: &mut Step<'_>,
     ) -> Result<Decision, Refusal> {
         self.is_set_up = true;
-        if !step.has_unclaimed() {
+        if !step.has_level_18() {
             self.check_window(&set_up.changes)?;
         }
         let outcome = self.check_set_up(queue, set_up)?;

@@ -180,7 +180,7 @@ impl Queue {
 
     /// Whether the messages that leave the topic now have to wait for a lasting channel.
     fn keeps_unclaimed(&self, step: &Step<'_>) -> bool {
-        step.has_unclaimed() && !self.channels.has_lasting_channel()
+        step.has_level_18() && !self.channels.has_lasting_channel()
     }
 
     /// What was held back, from `first` on, leaves the topic for all channels.

@@ -4,7 +4,7 @@ use nsquorum_protocol::ChannelName;
 
 use super::Queue;
 use crate::state::step::Step;
-use crate::state::versions::{VERSION_FAILURES, VERSION_RELEASED, VERSION_UNCLAIMED};
+use crate::state::versions::{VERSION_FAILURES, VERSION_LEVEL_18, VERSION_RELEASED};
 use crate::{Channel, ChannelIncarnation, Decision, Ending, Impact, Refusal, Seq, SeqRange, SeqSet, Settings};
 
 const WITHDRAWN_BYTES_MAX: u64 = 8 << 20;
@@ -85,7 +85,7 @@ impl Queue {
         version: u16,
     ) -> Result<Impact, Refusal> {
         let is_kept = (self.kept_from()..self.next_seq()).contains(&seq);
-        let holds_key = is_kept || (version >= VERSION_UNCLAIMED && self.is_pending(seq));
+        let holds_key = is_kept || (version >= VERSION_LEVEL_18 && self.is_pending(seq));
         if !holds_key || settings.dedup_key().is_none() || self.released.contains(seq) {
             return Ok(Impact::default());
         }

@@ -67,11 +67,6 @@ impl InFlight {
         self.is_for_poll || self.delivery & DeliveryToken::LEASED != 0
     }
 
-    /// Whether its holder may run on this machine.
-    pub(in crate::topic_leader) fn may_be_on(&self, machine: IpAddr) -> bool {
-        self.machine.is_none_or(|own| own == machine)
-    }
-
     /// How often the message was delivered before.
     pub(in crate::topic_leader) const fn attempts_before(&self) -> Attempts {
         Attempts::new(self.attempts.get().saturating_sub(1))

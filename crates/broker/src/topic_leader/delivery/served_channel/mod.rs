@@ -23,12 +23,14 @@ mod pace;
 mod polled;
 mod pollers;
 mod queue;
+mod republished;
 mod set_aside;
 mod unread;
 mod waiting_sets;
 mod workers;
 
 use std::collections::btree_map::Entry;
+use std::net::IpAddr;
 
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, Seq, SeqSet, TopicState};
@@ -38,6 +40,7 @@ use self::pace::Pace;
 use self::polled::PolledLeases;
 use self::pollers::Pollers;
 use self::queue::ChannelQueue;
+use self::republished::Republished;
 use crate::consuming::leases::{DeliveryToken, LeaseOutcome, OrphanedLeases};
 use crate::limits::shared_budget::{BudgetShare, SharedBudget};
 use crate::statistics::latency::LatencyWindow;
@@ -61,6 +64,7 @@ pub(in crate::topic_leader) struct ServedChannel {
     pub(in crate::topic_leader) pace: Pace,
     pub(in crate::topic_leader) polled: PolledLeases,
     pub(in crate::topic_leader) pollers: Pollers,
+    pub(in crate::topic_leader) republished: Republished,
     /// The reserved consumer has got its message.
     pub(in crate::topic_leader) is_trying_alone: bool,
     /// It reads although no consumer has room, to give keys their turns, or to learn what is parked behind its dead
@@ -82,6 +86,7 @@ impl ServedChannel {
             pace: Pace::new(state.time()),
             polled: PolledLeases::default(),
             pollers: Pollers::default(),
+            republished: Republished::new(channel, state),
             is_trying_alone: false,
             looks_ahead: channel.rules().is_ordered,
         }
@@ -171,6 +176,7 @@ impl ServedChannel {
     pub(in crate::topic_leader) fn empty(&mut self, up_to: Seq) {
         self.queue.empty(up_to);
         self.in_flight.clear();
+        self.republished.forget_below(up_to);
         self.polled = PolledLeases::default();
         self.in_flight_share.set(0);
         self.consumers.emptied();
@@ -184,6 +190,25 @@ impl ServedChannel {
             self.in_flight.insert(seq, held);
         }
         is_there
+    }
+
+    /// Whether a consumer that can still finish the message may hold it on `machine`. `None` stands for any machine.
+    pub(in crate::topic_leader) fn is_held_on(&self, seq: Seq, machine: Option<IpAddr>) -> bool {
+        let Some(held) = self.in_flight.get(&seq) else {
+            return false;
+        };
+        // What a closed connection held stays in flight until its timeout, and no FIN can come for it.
+        let can_finish = held.is_http() || self.consumers.held_by(held.consumer).is_some();
+        let is_elsewhere = held.machine.zip(machine).is_some_and(|(holder, asked)| holder != asked);
+        can_finish && !is_elsewhere
+    }
+
+    /// A duplicate of the message was dropped.
+    pub(in crate::topic_leader) fn note_republished(&mut self, seq: Seq, channel: &Channel) {
+        if !channel.is_finished(seq) {
+            let is_read = seq < self.queue.unread_from();
+            self.republished.add(seq, is_read);
+        }
     }
 
     /// The `client_id` of whoever holds a message; empty if that is not known.

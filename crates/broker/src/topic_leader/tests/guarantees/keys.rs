@@ -8,7 +8,6 @@ use nsquorum_topic::SessionId;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::rig::{DEDUP, NOTHING, REQ, Rig, checked};
-use crate::consuming::leases::LeaseOutcome;
 use crate::publishing::publish::{PublishError, PublishResult};
 use crate::topic_leader::tests::group::OTHER;
 use crate::topic_shared::known_nodes::PeerLink;
@@ -371,6 +370,17 @@ fn a_release_frees_the_key_for_one_publish_which_comes_last() {
 }
 
 #[test]
+fn a_call_whose_key_was_released_is_stored_again_and_only_once() {
+    let mut rig = Rig::new(&format!("{DEDUP}&max_attempts=1"));
+    rig.call(7, 0, "a").unwrap();
+    let worker = rig.subscribe("billing", 1);
+    rig.end(worker, 1, REQ);
+    assert_eq!(rig.count("/topic/release_key?id=0000000000000001"), 1);
+    assert_eq!(rig.call(7, 50, "a/x/again"), checked(2, 0));
+    assert_eq!(rig.call(7, 60, "a/x/again"), checked(2, 1));
+}
+
+#[test]
 fn the_key_of_a_dead_letter_is_released_although_its_window_ends_meanwhile() {
     let mut rig = Rig::new("dedup_key=body&dedup_window=8s&max_attempts=1");
     rig.publish("a");
@@ -414,19 +424,6 @@ fn a_deferred_duplicate_fails_while_a_new_leader_does_not_know_who_holds_the_mes
     rig.publish("a");
     rig.lead_again();
     assert_eq!(rig.try_publish("a", 500), Err(PublishError::DuplicateInFlight(Id(1))));
-}
-
-#[test]
-fn a_deferred_duplicate_fails_while_a_finish_over_http_could_come_late() {
-    let mut rig = Rig::new(DEDUP);
-    rig.publish("a b");
-    rig.is_poll = true;
-    let worker = rig.subscribe("billing", 2);
-    rig.ready(worker, 0);
-    rig.end(worker, 1, LeaseOutcome::TimedOut);
-    rig.end(worker, 2, REQ);
-    assert_eq!(rig.try_publish("a", 500), Err(PublishError::DuplicateInFlight(Id(1))));
-    assert_eq!(rig.try_publish("b", 500), checked(2, 1));
 }
 
 #[test]

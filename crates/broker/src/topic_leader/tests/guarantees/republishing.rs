@@ -5,11 +5,15 @@ use std::time::Duration;
 
 use nsquorum_api::Id;
 
+use super::keys::OTHER_SESSION;
 use super::rig::{DEDUP, REQ, Rig, checked};
-use crate::consuming::leases::{LeaseOutcome, LeaseTable};
+use crate::consuming::leases::{LeaseEvent, LeaseOutcome, LeaseStep, LeaseTable};
 use crate::consuming::subscription::SubscriptionId;
 use crate::publishing::publish::PublishError;
-use crate::topic_shared::topic_input::ClientRequest;
+use crate::topic_leader::tests::group::OTHER;
+use crate::topic_shared::known_nodes::PeerLink;
+use crate::topic_shared::topic_input::{BodyRoom, ClientRequest};
+use crate::wire::{Claim, ToLeader};
 
 const WORKERS: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1)));
 const OUTBOX: Option<IpAddr> = Some(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2)));
@@ -38,12 +42,8 @@ fn the_answer_fails_before_the_publish_timeout_and_holds_up_no_other_publish() {
 }
 
 #[test]
-fn the_answer_is_ok_when_the_consumer_has_ended_the_delivery_but_not_after_a_timeout() {
-    for (outcome, expected) in [
-        (LeaseOutcome::Finished, checked(1, 1)),
-        (REQ, checked(1, 1)),
-        (LeaseOutcome::TimedOut, Err(HELD)),
-    ] {
+fn the_answer_is_ok_when_the_delivery_has_ended() {
+    for outcome in [LeaseOutcome::Finished, REQ, LeaseOutcome::TimedOut] {
         let (mut rig, worker) = holding("");
         let mut answer = rig.start_publish("a", 0);
         rig.ready(worker, 0);
@@ -51,7 +51,99 @@ fn the_answer_is_ok_when_the_consumer_has_ended_the_delivery_but_not_after_a_tim
         assert!(answer.try_recv().is_err());
         rig.end(worker, 1, outcome);
         rig.pass_ms(4100);
-        assert_eq!(answer.try_recv(), Ok(expected));
+        assert_eq!(answer.try_recv(), Ok(checked(1, 1)));
+    }
+}
+
+#[test]
+fn a_duplicate_cancels_one_fin_of_a_connection_at_which_the_message_has_timed_out() {
+    for (is_republished, is_same_connection) in [(true, true), (true, false), (false, true)] {
+        let (mut rig, first) = holding("");
+        rig.ready(first, 0);
+        rig.end(first, 1, LeaseOutcome::TimedOut);
+        if is_republished {
+            assert_eq!(rig.try_publish("a", 0), checked(1, 1));
+        }
+        let worker = if is_same_connection {
+            first
+        } else {
+            rig.subscribe("billing", 0)
+        };
+        rig.ready(worker, 1);
+        rig.rest();
+        rig.finish(worker, 1);
+        rig.rest();
+        if is_republished && is_same_connection {
+            rig.finish(worker, 1);
+            rig.rest();
+        }
+        assert!(rig.unfinished("billing").is_empty());
+    }
+}
+
+const FINISH: LeaseStep = LeaseStep::End(LeaseOutcome::Finished);
+
+#[test]
+fn a_late_finish_over_http_does_not_count_after_a_duplicate_was_dropped() {
+    for (is_republished, defer_ms, changes_leader) in [(false, 0, false), (true, 0, false), (true, 500, true)] {
+        let mut rig = Rig::new(DEDUP);
+        rig.given.machine = WORKERS;
+        rig.publish("a");
+        let token = rig.receive();
+        rig.pass_ms(11_000);
+        if is_republished {
+            assert_eq!(rig.try_publish("a", defer_ms), checked(1, 1));
+        }
+        if changes_leader {
+            rig.restart();
+            rig.lead_again();
+        }
+        assert_eq!(rig.is_done(token, FINISH), !is_republished);
+        if is_republished {
+            rig.pass_ms(10_000);
+            let token = rig.receive();
+            assert!(rig.is_done(token, FINISH));
+        }
+    }
+}
+
+#[test]
+fn the_finish_of_a_lease_that_a_new_leader_does_not_know_does_not_count_after_a_duplicate() {
+    for is_republished in [false, true] {
+        let mut rig = Rig::new(DEDUP);
+        rig.publish("a");
+        let token = rig.receive();
+        rig.restart();
+        rig.lead_again();
+        if is_republished {
+            assert_eq!(rig.try_publish("a", 0), checked(1, 1));
+        }
+        assert_eq!(rig.is_done(token, FINISH), !is_republished);
+    }
+}
+
+#[test]
+fn the_fin_from_a_node_that_claims_too_late_does_not_count_after_a_duplicate() {
+    for is_republished in [false, true] {
+        let (mut rig, worker) = holding("");
+        let token = rig.consumers[worker].held[0].token;
+        rig.restart();
+        rig.lead_again();
+        if is_republished {
+            assert_eq!(rig.try_publish("a", 0), checked(1, 1));
+        }
+        rig.tell(|roles, now| roles.peer(OTHER, PeerLink::Up(OTHER_SESSION.incarnation), now));
+        rig.promises.fin(&token);
+        let outcome = LeaseOutcome::Finished;
+        let claim = Claim {
+            events: vec![LeaseEvent { token, outcome }],
+            ..Claim::default()
+        };
+        let now = rig.now;
+        let leader = rig.roles.leader().unwrap();
+        leader.request_of(OTHER_SESSION, ToLeader::Claim(claim), BodyRoom::Nothing, now);
+        rig.pass_ms(1000);
+        assert_eq!(rig.unfinished("billing").len(), usize::from(is_republished));
     }
 }
 

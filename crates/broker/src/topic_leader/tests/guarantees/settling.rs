@@ -68,7 +68,7 @@ impl Rig {
         self.consumers[poll].held.remove(0).token
     }
 
-    fn receive(&mut self) -> DeliveryToken {
+    pub(super) fn receive(&mut self) -> DeliveryToken {
         let token = self.deliver_to_poll();
         assert!(self.is_done(
             token,
