@@ -303,7 +303,7 @@ mod tests {
 
     #[test]
     fn errors_of_execution_have_nsqds_text() {
-        let id = MessageId::from_seq(0x2a);
+        let id = MessageId::from_number(0x2a);
         let topic = TopicName::try_from("t").unwrap();
         let channel = ChannelName::try_from("c#ephemeral").unwrap();
         let table = [
@@ -376,7 +376,7 @@ mod tests {
 
     #[test]
     fn only_three_errors_keep_the_connection() {
-        let id = MessageId::from_seq(1);
+        let id = MessageId::from_number(1);
         let cause = InFlightError::NotInFlight;
         for error in [
             ProtocolError::fin_failed(id, cause),

@@ -211,7 +211,7 @@ mod tests {
             &mut dst,
             0x0102_0304_0506_0708,
             0x0a0b,
-            MessageId::from_seq(0xc),
+            MessageId::from_number(0xc),
             b"body",
         );
         assert_eq!(
@@ -219,7 +219,7 @@ mod tests {
             b"\0\0\0\x22\0\0\0\x02\x01\x02\x03\x04\x05\x06\x07\x08\x0a\x0b000000000000000cbody"
         );
         let mut head = BytesMut::new();
-        message_head(&mut head, 0x0102_0304_0506_0708, 0x0a0b, MessageId::from_seq(0xc), 4);
+        message_head(&mut head, 0x0102_0304_0506_0708, 0x0a0b, MessageId::from_number(0xc), 4);
         assert_eq!(head.len(), MESSAGE_HEAD_LENGTH);
         assert_eq!(head[..], dst[..MESSAGE_HEAD_LENGTH]);
     }
@@ -233,7 +233,7 @@ mod tests {
             Frame::Message {
                 timestamp_ns: -1,
                 attempts: u16::MAX,
-                id: MessageId::from_seq(7),
+                id: MessageId::from_number(7),
                 body: Bytes::from_static(b"a body"),
             },
         ];

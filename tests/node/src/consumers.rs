@@ -120,9 +120,9 @@ fn finish(connection: &Consumer, history: &History, channel: usize, message: &Me
     drop(connection.fin(message.id));
 }
 
-/// An id that is no number becomes 0, which no message has.
-fn number_of(message: &Message) -> u64 {
-    message.id.to_seq().unwrap_or(0)
+/// The message's place in its topic's range of ids. An id that is no number becomes 0, which no message has.
+pub fn number_of(message: &Message) -> u64 {
+    message.id.to_number().unwrap_or(0) % nsquorum_ids::IDS_PER_RANGE
 }
 
 /// The same with [`Habits::diligent`].

@@ -35,7 +35,7 @@ mod verify;
 pub use body::BodyId;
 pub use campaign::{Campaign, Ending, IncarnationEnd, Load};
 pub use checker::{Evidence, Rule, Violation, check};
-pub use consumers::{Habits, consume, drain};
+pub use consumers::{Habits, consume, drain, number_of};
 pub use deadline::until;
 pub use disk::Disk;
 pub use history::{Delivery, History, Incarnation, Publish, PublishAnswer, PublishId, Records, Requeue};

@@ -33,7 +33,7 @@ async fn deliveries_carry_all_fields_and_commands_name_them() {
     let (mut consumer, mut peer) = consumer(10, b"RDY 10\n").await;
     peer.message(0xab, 3, b"body").await;
     let message = next_message(&mut consumer).await;
-    assert_eq!(message.id, MessageId::from_seq(0xab));
+    assert_eq!(message.id, MessageId::from_number(0xab));
     assert_eq!(
         (message.attempts, message.timestamp_ns, &message.body[..]),
         (3, 0x4ab + 0x3e8 - 0x400, &b"body"[..])
@@ -75,7 +75,7 @@ async fn a_late_fin_is_reported_and_the_subscription_goes_on() {
         panic!("no refusal")
     };
     assert_eq!(error.code(), "E_FIN_FAILED");
-    assert_eq!(next_message(&mut consumer).await.id, MessageId::from_seq(2));
+    assert_eq!(next_message(&mut consumer).await.id, MessageId::from_number(2));
 }
 
 #[tokio::test]
@@ -103,7 +103,7 @@ async fn a_closed_connection_comes_after_the_messages() {
         Err(ClientError::ClosedByServer)
     ));
     assert!(matches!(
-        consumer.fin(MessageId::from_seq(1)),
+        consumer.fin(MessageId::from_number(1)),
         Err(ClientError::NotSent(_))
     ));
 }
@@ -162,7 +162,7 @@ async fn a_full_inbox_stops_reading_and_loses_nothing() {
             let Event::Message(message) = event else {
                 panic!("not a message: {event:?}")
             };
-            assert_eq!(message.id, MessageId::from_seq(expected));
+            assert_eq!(message.id, MessageId::from_number(expected));
             expected += 1;
         }
         // Lets the inbox fill before it is emptied again.

@@ -134,12 +134,12 @@ impl Consumer {
     }
 
     pub(crate) fn id_of(&self, seq: Seq) -> MessageId {
-        MessageId::from_seq(self.ids.of(seq))
+        MessageId::from_number(self.ids.of(seq))
     }
 
     /// The message that the client means; `None` if the topic has none with this id.
     pub(crate) fn seq_of(&self, id: MessageId) -> Option<Seq> {
-        self.ids.seq_of(id.to_seq()?)
+        self.ids.seq_of(id.to_number()?)
     }
 
     /// RDY.

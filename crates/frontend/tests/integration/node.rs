@@ -259,7 +259,7 @@ impl Client {
         loop {
             match self.frame().await {
                 Some(Frame::Message { attempts, id, body, .. }) => {
-                    return (id.to_seq().expect("an own id"), attempts, body.to_vec());
+                    return (id.to_number().expect("an own id"), attempts, body.to_vec());
                 }
                 Some(Frame::Response(data)) if &data[..] == frame::HEARTBEAT => {}
                 other => panic!("not a message: {other:?}"),

@@ -15,7 +15,7 @@ fn channel() -> ChannelName {
     ChannelName::try_from("ledger").expect("a valid name")
 }
 
-const ID: MessageId = MessageId::from_seq(0xdead_beef);
+const ID: MessageId = MessageId::from_number(0xdead_beef);
 
 fn publishes() -> Vec<Command> {
     let body = Bytes::from_static(b"a\nbody\0\xff");
@@ -246,7 +246,7 @@ fn what_nsqd_tolerates_is_tolerated() {
         keys: Default::default(),
     };
     let req = |timeout_ms| Command::Req {
-        id: MessageId::from_seq(10),
+        id: MessageId::from_number(10),
         timeout_ms,
     };
     let table = [

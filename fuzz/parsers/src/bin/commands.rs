@@ -42,7 +42,7 @@ fuzz_target!(
 fn seeds() -> Vec<Vec<u8>> {
     let topic = TopicName::try_from("t").expect("valid");
     let channel = ChannelName::try_from("c").expect("valid");
-    let id = MessageId::from_seq(7);
+    let id = MessageId::from_number(7);
     let (mut producer, mut consumer) = (BytesMut::new(), BytesMut::new());
     encode::identify(&mut producer, b"{}");
     encode::auth(&mut producer, b"secret");

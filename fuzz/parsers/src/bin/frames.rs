@@ -26,7 +26,7 @@ fuzz_target!(
 fn seeds() -> [Vec<u8>; 2] {
     let mut frames = BytesMut::new();
     frame::response(&mut frames, b"OK");
-    frame::message(&mut frames, 1_000, 2, MessageId::from_seq(3), b"body");
+    frame::message(&mut frames, 1_000, 2, MessageId::from_number(3), b"body");
     frame::error(&mut frames, b"E_INVALID");
     // Both limits on a frame's size; pieces of one byte and longer ones.
     [[0, 0], [21, 5]].map(|choices| [&choices, &frames[..]].concat())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use nsquorum_client::{Consumer, Event};
 use nsquorum_protocol::{ChannelName, MessageId, TopicName};
 
@@ -64,7 +64,7 @@ impl Consuming {
             match tokio::time::timeout(wait, consumer.next()).await {
                 Err(_) => {}
                 Ok(Ok(Some(Event::Message(message)))) => {
-                    let seq = message.id.to_seq().context("an id is a number")?;
+                    let seq = nsquorum_node_tests::number_of(&message);
                     let at = Instant::now();
                     held.insert((at + self.hold(seq), seq), message.id);
                     self.journal.record(Record::Delivered {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nsquorum_client::{Connection, Event, IdentifyOptions, Producer};
 use nsquorum_cluster_tests::{Fleet, metric};
-use nsquorum_node_tests::{Disk, get, post};
+use nsquorum_node_tests::{Disk, get, number_of, post};
 
 use crate::guarantees::{next, subscribe};
 
@@ -124,7 +124,7 @@ async fn drain(fleet: &Fleet, topic: &str, total: u64, customers: u64) {
             let Event::Message(message) = event else {
                 panic!("{event:?}")
             };
-            let index = message.id.to_seq().unwrap() - 1;
+            let index = number_of(&message) - 1;
             let expected = last
                 .insert(index % customers, index)
                 .map_or(index % customers, |last| last + customers);
@@ -158,7 +158,7 @@ async fn a_new_leader_reads_past_a_stuck_key() {
             producer.publish(&topic.parse().unwrap(), &body).await.unwrap();
             let mut message = next(&mut consumer).await;
             // The one before comes again if its FIN was not stored.
-            while message.id != first.id && message.body != body && message.id.to_seq() > Some(stuck) {
+            while message.id != first.id && message.body != body && number_of(&message) > stuck {
                 message = next(&mut consumer).await;
             }
             assert_eq!(message.body, body);

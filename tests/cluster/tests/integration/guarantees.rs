@@ -150,7 +150,8 @@ pub(crate) async fn has_everything(http: &str) {
         ["7", "on"]
     );
     let again = publish(http, &invoice(3, "b")).await;
-    assert_eq!(receipt(&again), (200, Some("0000000000000003"), Some("true")));
+    let third = lines(http, "peek invoices --from begin -n 3").remove(2);
+    assert_eq!(receipt(&again), (200, third["id"].as_str(), Some("true")));
     let [dead] = &lines(http, "dead list invoices billing")[..] else {
         panic!("one dead letter")
     };

@@ -62,7 +62,7 @@ async fn take(consumer: &mut Consumer) -> (u64, String) {
         if let Some(Event::Message(message)) = event.expect("a message comes").unwrap() {
             consumer.fin(message.id).unwrap();
             let body = String::from_utf8(message.body.to_vec()).unwrap();
-            return (message.id.to_seq().unwrap(), body);
+            return (message.id.to_number().unwrap(), body);
         }
     }
 }

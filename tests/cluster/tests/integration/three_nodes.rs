@@ -30,7 +30,7 @@ async fn take(consumer: &mut Consumer) -> (u64, u16, String) {
         if let Some(Event::Message(message)) = event {
             consumer.fin(message.id).unwrap();
             let body = String::from_utf8(message.body.to_vec()).unwrap();
-            return (message.id.to_seq().unwrap(), message.attempts, body);
+            return (message.id.to_number().unwrap(), message.attempts, body);
         }
     }
 }

@@ -60,7 +60,7 @@ async fn take(consumer: &mut Consumer) -> (u64, String) {
         if let Some(Event::Message(message)) = event.expect("a message comes").unwrap() {
             consumer.fin(message.id).unwrap();
             let body = String::from_utf8(message.body[..message.body.len().min(20)].to_vec()).unwrap();
-            return (message.id.to_seq().unwrap(), body.trim_end_matches('.').to_owned());
+            return (message.id.to_number().unwrap(), body.trim_end_matches('.').to_owned());
         }
     }
 }

@@ -152,7 +152,7 @@ async fn read_channel(node: &Node, topic: &str, channel: &str) -> Result<BTreeMa
             let Some(Event::Message(message)) = consumer.next().await? else {
                 continue;
             };
-            let number = message.id.to_seq().unwrap_or(0);
+            let number = message.id.to_number().unwrap_or(0);
             // The point of it all.
             let body = BodyId::of(&message.body);
             let body = body.unwrap_or_else(|| panic!("message {number} of {topic} was delivered damaged"));

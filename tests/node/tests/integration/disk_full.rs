@@ -45,7 +45,7 @@ async fn take(consumer: &mut Consumer) -> u64 {
         panic!("no message")
     };
     consumer.fin(message.id).unwrap();
-    message.id.to_seq().unwrap()
+    message.id.to_number().unwrap()
 }
 
 async fn refusal(result: Result<(), ClientError>) -> String {

@@ -173,7 +173,7 @@ async fn a_backlog_is_on_disk_and_not_in_memory() {
             };
             taken += 1;
             assert_eq!(
-                (message.id.to_seq(), message.attempts, message.body.len()),
+                (message.id.to_number(), message.attempts, message.body.len()),
                 (Some(taken), 1, 1000)
             );
             consumer.fin(message.id).unwrap();

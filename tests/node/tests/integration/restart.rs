@@ -166,10 +166,8 @@ async fn what_was_administered_survives_a_kill() {
     node.create("dropped", &["ledger"]).await.unwrap();
     assert_eq!(post(node.http(), "/pub?topic=dropped", b"4").await.unwrap().status, 200);
     let message = message(&mut consumer_of(&node, "dropped").await).await;
-    assert_eq!(
-        (message.id.to_seq(), message.attempts, &message.body[..]),
-        (Some(4), 1, &b"4"[..])
-    );
+    let number = nsquorum_node_tests::number_of(&message);
+    assert_eq!((number, message.attempts, &message.body[..]), (4, 1, &b"4"[..]));
     node.stop_cleanly().await.unwrap();
 }
 

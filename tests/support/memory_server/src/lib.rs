@@ -186,7 +186,7 @@ fn deliver(subscription: &mut Subscription, topics: &Topics, outgoing: &mut Byte
     while subscription.in_flight < subscription.ready
         && let Some((number, body)) = queue.pop_front()
     {
-        frame::message(outgoing, 0, 1, MessageId::from_seq(number), &body);
+        frame::message(outgoing, 0, 1, MessageId::from_number(number), &body);
         subscription.in_flight += 1;
     }
 }

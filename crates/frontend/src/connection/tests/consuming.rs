@@ -16,7 +16,7 @@ fn outcomes(script: &mut Script) -> Vec<(u64, LeaseOutcome)> {
 
 fn seqs(frames: &[Frame]) -> Vec<u64> {
     let id = |frame: &Frame| match frame {
-        Frame::Message { id, .. } => id.to_seq().expect("an own id"),
+        Frame::Message { id, .. } => id.to_number().expect("an own id"),
         other => panic!("not a message: {other:?}"),
     };
     frames.iter().map(id).collect()

@@ -23,7 +23,7 @@ impl Script {
     fn read_numbers(&mut self) -> Vec<u64> {
         self.machine.take_deliveries().unwrap();
         let number = |frame| match frame {
-            Frame::Message { id, .. } => id.to_seq(),
+            Frame::Message { id, .. } => id.to_number(),
             _ => None,
         };
         self.take_frames().into_iter().filter_map(number).collect()
