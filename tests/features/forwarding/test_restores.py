@@ -217,8 +217,9 @@ class Restores(unittest.TestCase):
         self.host.publish("reminders", [invoice(1)])
         self.host.until_forwarded("reminders")
         self.cluster.ask("backup", f"--to={self.vault}")
+        (first,) = self.cluster.messages("reminders")
         self.cluster.ask("channel", "empty", "reminders", "kept", "--yes")
-        self.cluster.ask("key", "release", "reminders", "--key=1", "--force", "--yes")
+        self.cluster.ask("key", "release", "reminders", f"--id={first['id']}", "--force", "--yes")
         self.host.publish("reminders", [invoice(1), invoice(1)])
         self.host.until_forwarded("reminders")
         self.assertEqual(self.cluster.stats("reminders")["message_count"], 2)
@@ -255,9 +256,10 @@ class Restores(unittest.TestCase):
         self.begin(KEEP)
         self.cluster.create("reminders", "dedup_key=json:/number", "dedup_conflict=ignore")
         self.cluster.publish("reminders", ['{"number":1,"sum":10}'])
+        (first,) = self.cluster.messages("reminders")
         self.cluster.ask("channel", "empty", "reminders", "kept", "--yes")
         self.cluster.ask("backup", f"--to={self.vault}")
-        release = ["key", "release", "reminders", "--key=1", "--force", "--yes"]
+        release = ["key", "release", "reminders", f"--id={first['id']}", "--force", "--yes"]
         self.cluster.ask(*release)
         self.cluster.kill()
         correction = '{"number":1,"sum":20}'

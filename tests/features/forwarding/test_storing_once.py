@@ -1,5 +1,6 @@
 """The cluster stores each message of a host once and in order, whatever happens to requests and nodes."""
 
+import base64
 import itertools
 import json
 import shutil
@@ -37,7 +38,8 @@ class LostAnswers(SharedNodesTest):
         self.host.publish(self.topic, [invoice(1), invoice(2), "no key", invoice(3), invoice(4)])
         self.assert_stored([invoice(number) for number in (1, 2, 3, 4)])
         self.assertEqual([len(json.loads(answer)["refused"]) for answer in lost], [1, 1])
-        self.assertEqual([dead["body"] for dead in self.host.dead_letters(self.topic)], ["no key"])
+        (dead,) = self.host.dead_letters(self.topic)
+        self.assertEqual(base64.b64decode(dead["body"]), b"no key")
 
     def test_late_copies_of_requests_store_nothing(self):
         bodies = numbered(6)

@@ -317,6 +317,25 @@ impl FakeGroup {
         {
             self.note_dropped(before, batch);
         }
+        self.note_holes(before);
+    }
+
+    /// A new channel may begin before messages that the topic had dropped, or that a lasting channel had lost.
+    fn note_holes(&mut self, before: &TopicState) {
+        let lasting = || before.channels().filter(|channel| !channel.name().is_ephemeral());
+        let unclaimed = before.queue.unclaimed.numbers();
+        for channel in self.state.channels() {
+            let id = channel.incarnation();
+            if before.channel(id).is_some() {
+                continue;
+            }
+            for seq in (channel.begin().get()..before.readable_end().get()).map(Seq::new) {
+                let is_owed = lasting().count() > 0 && lasting().all(|other| !other.is_finished(seq));
+                if channel.is_finished(seq) && !is_owed && !unclaimed.contains(seq) {
+                    self.excused.insert((id, seq));
+                }
+            }
+        }
     }
 
     /// Whatever became finished in a batch that no consumer finished in it was emptied.

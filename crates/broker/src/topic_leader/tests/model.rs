@@ -603,13 +603,17 @@ impl Leadership {
                 existed: false,
                 ..
             } => {
-                self.channels.insert(
-                    *channel,
-                    ChannelModel {
-                        next: *begin,
-                        ..ChannelModel::default()
-                    },
-                );
+                let mut model = ChannelModel {
+                    next: *begin,
+                    ..ChannelModel::default()
+                };
+                // Messages that it inherits keep their delays.
+                for (due, seq) in self.state.queue.deferrals.due() {
+                    if seq >= *begin && !self.is_finished(*channel, seq) {
+                        model.statuses.insert(seq, Status::Deferred { due });
+                    }
+                }
+                self.channels.insert(*channel, model);
             }
             Effect::ChannelDeleted { channel, .. } => {
                 self.channels.remove(channel);

@@ -12,7 +12,7 @@ use nsquorum_topic::{MessageIds, Seq};
 
 use super::command::UploadedTopic;
 use super::topic_record::Topics;
-use crate::metadata::levels::LEVEL_13;
+use crate::metadata::levels::{LEVEL_13, LEVEL_18};
 pub(super) use stored_gaps::Gaps;
 
 /// Names of deleted topics that are kept. Any client can add more, with ephemeral topics.
@@ -97,11 +97,15 @@ impl UsedIds {
         self.ids_forgotten = self.ids_used;
     }
 
-    pub(super) fn end_topic(&mut self, name: &str, seq_base: u64, last_seq: u64) {
+    pub(super) fn end_topic(&mut self, name: &str, seq_base: u64, last_seq: u64, level: FeatureLevel) {
         self.close_gaps(name, seq_base);
         // The next topic of the name counts on from the last id, so it needs no steps.
-        let last_id = self.ids_of(name).of(Seq::new(last_seq));
-        self.id_steps.remove(name);
+        let ids = self.ids_of(name);
+        let mut last_id = ids.of(Seq::new(last_seq));
+        // A restored topic may have had no message since. Forwarding nodes tell the next topic from it by the epoch.
+        if self.id_steps.remove(name).is_some() && level >= LEVEL_18 {
+            last_id = last_id.max(ids.epoch(Seq::new(seq_base)));
+        }
         self.retire_ids(name, last_id);
     }
 

@@ -130,8 +130,8 @@ impl MetadataState {
             let holders = self.replicas.holders(group, &topic.replicas);
             self.groups.add_tombstone(group, holders);
             self.replicas.forget(group);
-            self.ids.end_topic(name, topic.seq_base, last_seq);
             let level = self.feature_level();
+            self.ids.end_topic(name, topic.seq_base, last_seq, level);
             if self.ids.retired().len() > RETIRED_MAX && level >= LEVEL_5 {
                 self.ids.forget_deleted_names(&self.topics, level);
             }

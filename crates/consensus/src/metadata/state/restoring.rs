@@ -161,6 +161,18 @@ mod tests {
     }
 
     #[test]
+    fn the_successor_of_a_restored_topic_without_new_messages_has_another_epoch() {
+        let mut state = cluster(1);
+        apply(&mut state, &MetadataCommand::AnnounceLevel { node: 1, level: 18 });
+        let uploaded = uploaded(reserve(&mut state));
+        apply(&mut state, &MetadataCommand::AddUploadedTopic(uploaded));
+        let restored_epoch = state.epoch_of(&name());
+        delete(&mut state, 9);
+        create(&mut state);
+        assert!(state.epoch_of(&name()) > restored_epoch);
+    }
+
+    #[test]
     fn a_restored_topic_keeps_its_range_of_ids_and_no_new_topic_gets_it() {
         let mut state = cluster(1);
         let id_offset = 3 << 40;
