@@ -270,7 +270,7 @@ class WayBack(unittest.TestCase):
         with unittest.mock.patch("fixture.BINARY", EARLIER):
             nsquorum("restore", f"--from={vault}", f"--data-path={self.site.folder / 'restored'}", self.key)
         restored = self.site.node("restored", EARLIER)
-        restored.serve(self.key)
+        restored.serve(*self.flags_of(restored))
         self.assertEqual(restored.bodies("ends"), self.first.bodies("ends"))
         restored.kill()
         del ENVIRONMENT[HOLD_VARIABLE]
