@@ -32,7 +32,7 @@ func (w *Worker) noteHandlerTime(took time.Duration) {
 // beginWaiting gives a free handler the oldest waiting message that the worker may still begin.
 func (w *Worker) beginWaiting() {
 	for len(w.waiting) > 0 && w.running < w.options.Concurrency {
-		if j := w.nextWaiting(); w.isStopping() || j.lease.hasEnded() {
+		if j := w.nextWaiting(); w.isStopping() {
 			w.giveBack(j)
 		} else {
 			w.beginJob(j)

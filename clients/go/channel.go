@@ -139,16 +139,18 @@ func (c *channel) post(ctx context.Context, items []item, timeout time.Duration)
 
 // ask sends the items unless they are nil, and polls for count messages unless that is 0.
 func (c *channel) ask(ctx context.Context, call *call, items []item, count int) (result channelAnswer, err error) {
+	// A lease counts from its poll's request, so the wait must leave most of the lease.
+	wait := smaller(pollWait, c.lease/renewalsPerLease)
 	req := request{path: "/settle", query: url.Values{"topic": {c.topic}, "channel": {c.name}}}
 	if count > 0 {
 		req.path = "/receive"
 		req.query.Set("count", strconv.Itoa(count))
-		req.query.Set("wait", pollWait.String())
+		req.query.Set("wait", durationText(wait))
 		req.query.Set("lease", durationText(c.lease))
 		req.query.Set("client_id", c.clientID)
 	}
 	if items == nil {
-		req.wait = pollWait
+		req.wait = wait
 	} else if req.body, err = json.Marshal(map[string][]item{"items": items}); err != nil {
 		return result, err
 	}
@@ -172,10 +174,9 @@ func (c *channel) ask(ctx context.Context, call *call, items []item, count int) 
 	if err == nil && len(items) > 0 && items[0].Action != "extend" {
 		c.roundTrip.Store(int64(time.Since(call.triedAt)))
 	}
-	// A late answer may have waited in the network while its leases ran.
-	leasedAt := call.triedAt.Add(smaller(time.Since(call.triedAt), req.wait))
+	// The leases may have run since the request, while the answer waited for the network or a frozen process.
 	for i := range result.Messages {
-		result.Messages[i].leasedAt = leasedAt
+		result.Messages[i].leasedAt = call.triedAt
 	}
 	return result, err
 }

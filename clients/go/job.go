@@ -117,6 +117,9 @@ func (j *job) runsWithoutLease() bool {
 
 // handle runs the job's handler, and passes its result on.
 func (w *Worker) handle(j *job) {
+	if w.giveBackIfEnded(j) {
+		return
+	}
 	var ctx context.Context = handlerContext{j.ctx, &j.hasListened}
 	endSpan := func(error) {}
 	if w.tracer != nil {

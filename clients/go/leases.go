@@ -22,7 +22,11 @@ type lease struct {
 	isEndFinal bool
 }
 
-func (l *lease) hasEnded() bool { return !time.Now().Before(l.endsAt) }
+// hasEnded also asks the wall clock, which Round(0) selects, because the monotonic one stops while the machine sleeps.
+func (l *lease) hasEnded() bool {
+	now := time.Now()
+	return !now.Before(l.endsAt) || !now.Round(0).Before(l.endsAt)
+}
 
 func (w *Worker) newLease(receipt string, beganAt time.Time, length time.Duration) lease {
 	granted := lease{receipt: receipt, endsAt: beganAt.Add(length), isEndFinal: length < w.channel.lease}

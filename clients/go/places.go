@@ -128,6 +128,21 @@ func (w *Worker) beginJob(j *job) {
 	w.spawn(func() { w.handle(j) })
 }
 
+// giveBackIfEnded frees the handler of a job whose lease has ended before the handler could begin.
+func (w *Worker) giveBackIfEnded(j *job) (hasEnded bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !j.lease.hasEnded() {
+		return false
+	}
+	j.cancel()
+	j.isRunning = false
+	w.running--
+	w.giveBack(j)
+	w.beginWaiting()
+	return true
+}
+
 // cancelHandlers gives their messages back for one lease, because a cancelled handler may go on.
 func (w *Worker) cancelHandlers() (count int) {
 	w.mu.Lock()

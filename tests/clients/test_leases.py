@@ -94,6 +94,32 @@ class Leases(unittest.TestCase):
         self.assertLessEqual({request.headers["X-NSQ-Unanswered"] for request in proxy.requests}, {None, names[0]})
 
     @with_each_library
+    def test_an_answer_later_than_the_lease_starts_no_handler_but_a_long_wait_does(self, driver, cluster):
+        def answer_late(request):
+            answer = with_long_lease(request)
+            if request.messages():
+                proxy.usual_step = with_long_lease
+                time.sleep(1.5 * SHORT_LEASE_S)
+            return answer
+
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "late")
+        proxy = Proxy(cluster, "/", usual_step=answer_late)
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S)
+        message = expect(worker.take(), body="late", attempts=1)
+        items = [item for request in proxy.requests for item in request.items()]
+        self.assertIn({"receipt": proxy.deliveries()[0]["receipt"], "action": "return"}, items)
+        worker.settle(message)
+        cluster.until_states(topic)
+        time.sleep(1.5 * SHORT_LEASE_S)
+        cluster.publish(topic, "awaited")
+        worker.stop_after(expect(worker.take(), body="awaited", attempts=1))
+        # After a wait as long as the lease, the worker would give back a message that came in time.
+        waits_ms = [int(request.query()["wait"].removesuffix("ms")) for request in proxy.requests if request.is_poll()]
+        self.assertLess(max(waits_ms), 1000 * SHORT_LEASE_S / 2)
+        self.assertEqual(cluster.unfinished(topic), [])
+
+    @with_each_library
     def test_a_lease_is_renewed_through_an_outage_and_while_its_result_waits(self, driver, cluster):
         topic = cluster.new_topic(SLOW_RETRIES)
         cluster.publish(topic, "x")

@@ -1,7 +1,6 @@
 """A worker ends although a handler hangs, and its health and its log say only what is true."""
 
 import re
-import time
 import unittest
 
 from harness.waiting import wait_for
@@ -64,27 +63,20 @@ class Stopping(unittest.TestCase):
         self.assertEqual(state, "working")
 
     @with_each_library
-    def test_a_late_answer_makes_a_lease_doubtful_until_it_is_renewed(self, driver, cluster):
-        def delay_and_grant_nothing(request):
-            if "extend" in request.actions():
-                return node_error(503, "TIMED_OUT")
-            answer = with_long_lease(request)
-            if "finish" in request.actions():
-                time.sleep(SHORT_LEASE_S)
-            return answer
+    def test_an_unconfirmed_lease_is_doubtful_until_it_is_renewed(self, driver, cluster):
+        def grant_nothing(request):
+            return node_error(503, "TIMED_OUT") if "extend" in request.actions() else with_long_lease(request)
 
         topic = cluster.new_topic()
-        cluster.publish(topic, "first", "late")
-        proxy = Proxy(cluster, "/", usual_step=delay_and_grant_nothing)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/", usual_step=grant_nothing)
         worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S)
-        worker.settle(worker.take())
-        late = worker.take()
-        was_doubtful = worker.is_lease_lost(late)
+        message = worker.take()
+        wait_for("the doubt", lambda: worker.is_lease_lost(message))
         proxy.next_request()
         proxy.usual_step = pass_on
-        wait_for("the renewal", lambda: not worker.is_lease_lost(late))
-        worker.stop_after(late)
-        self.assertTrue(was_doubtful)
+        wait_for("the renewal", lambda: not worker.is_lease_lost(message))
+        worker.stop_after(message)
         self.assertEqual(driver.log_lines("lost the lease", topic), [])
 
     @with_each_library

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
+from ._clock import lease_clock
 from ._durations import milliseconds
 from ._health import Contact
 from ._http import Request, Response, Steps
@@ -67,6 +68,8 @@ class Channel:
         self._polls = Polls()
         self._lease_text = f"{milliseconds(lease_s)}ms"
         self._extension_interval_s = lease_s / EXTENSIONS_PER_LEASE
+        # A lease counts from its poll's request, so the wait must leave most of the lease.
+        self._poll_s = min(POLL_S, self._extension_interval_s)
         self._client_id = client_id or f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(3)}"
         self._query = {"topic": topic, "channel": name}
 
@@ -76,7 +79,7 @@ class Channel:
     def _poll_query(self, count: int) -> dict[str, str]:
         return self._query | {
             "count": str(count),
-            "wait": f"{POLL_S}s",
+            "wait": f"{milliseconds(self._poll_s)}ms",
             "lease": self._lease_text,
             "client_id": self._client_id,
         }
@@ -84,10 +87,10 @@ class Channel:
     def receive(self, count: int, is_stopping: Callable[[], bool]) -> Steps[list[Message]]:
         """Outlasts any outage, until the worker stops."""
         call = replace(self._call(math.inf), is_cancelled=is_stopping)
-        request = Request("/receive", self._poll_query(count), wait_s=POLL_S)
+        request = Request("/receive", self._poll_query(count), wait_s=self._poll_s)
 
         def read(response: Response) -> list[Message]:
-            return self._read_poll(json.loads(response.body), call.tried_at + POLL_S)
+            return self._read_poll(json.loads(response.body), call)
 
         try:
             return (yield from call.ask(request, read))
@@ -105,7 +108,7 @@ class Channel:
             self.pace.note_round_trip(time.monotonic() - call.tried_at)
             answer = json.loads(response.body)
             results = read_results(answer, items)
-            messages = self._read_poll(answer, call.tried_at)
+            messages = self._read_poll(answer, call)
             self._warn_of_results(settlements, results)
             return messages
 
@@ -127,9 +130,9 @@ class Channel:
             return f". Use a token from: nsquorum token new NAME --consume {self.full_name}"
         return ""
 
-    def _read_poll(self, answer: Any, due_at: float) -> list[Message]:
-        # A late answer may have waited for the network or a blocked event loop, while its leases ran.
-        began_at = min(time.monotonic(), due_at)
+    def _read_poll(self, answer: Any, call: Call) -> list[Message]:
+        # The leases may have run since the request, while the answer waited for the network or a frozen process.
+        ends_at = call.tried_at_by_lease_clock + self.lease_s
         messages = [
             Message(
                 body=base64.b64decode(item["body"]),
@@ -140,7 +143,7 @@ class Channel:
                 order_key=item.get("order_key"),
                 timestamp=read_timestamp(item["timestamp"]),
                 is_last_attempt=item.get("last_attempt", False),
-                _lease=Lease(item["receipt"], began_at + self.lease_s, began_at + self._extension_interval_s),
+                _lease=Lease(item["receipt"], ends_at, call.tried_at + self._extension_interval_s),
             )
             for item in answer["messages"]
         ]
@@ -153,6 +156,7 @@ class Channel:
         """A lease stays due until a node answers for it, even past its end: a new leader holds it anew."""
         items = [{"receipt": lease.receipt, "action": "extend", "lease": self._lease_text} for lease in leases]
         asked_at = time.monotonic()
+        asked_at_by_lease_clock = lease_clock()
         try:
             results = yield from self._post(self._call(self._extension_interval_s), items)
         except Error as error:
@@ -165,7 +169,7 @@ class Channel:
             if lease.receipt != item["receipt"]:
                 continue
             granted_s = self._granted_lease_s(result)
-            lease.ends_at = asked_at + granted_s
+            lease.ends_at = asked_at_by_lease_clock + granted_s
             lease.is_end_final = milliseconds(granted_s) < milliseconds(self.lease_s)
             lease.extend_at = asked_at + self._extension_interval_s if granted_s else math.inf
 

@@ -164,12 +164,8 @@ class Dispatcher:
         job.task = self._context.run(asyncio.create_task, self._handle(job))
 
     def _start_next(self) -> None:
-        while self._waiting:
-            job = self._waiting.popleft()
-            if not job.message._lease.has_ended():
-                self._start(job)
-                return
-            self._succeeded.put_nowait(Settlement(job, "return"))
+        if self._waiting:
+            self._start(self._waiting.popleft())
 
     def _return_waiting(self) -> None:
         """Those that have waited too long, or all if the worker ends."""
@@ -178,7 +174,10 @@ class Dispatcher:
             self._channel.pace.note_stall(self._concurrency)
 
     async def _handle(self, job: Job) -> None:
-        settlement = Settlement(job, "return") if self._is_stopping else await self._handling.run(job)
+        if self._is_stopping or job.message._lease.has_ended():
+            settlement = Settlement(job, "return")
+        else:
+            settlement = await self._handling.run(job)
         self._running.remove(job)
         if job.is_given_back:
             self._release([settlement])

@@ -8,7 +8,7 @@ import contextlib
 from collections import deque
 from collections.abc import Callable
 
-from ._message import Message
+from ._message import LeaseEnded, Message
 
 # What a handler has returned, or raised. A future cannot carry StopIteration as its exception.
 End = tuple[object, BaseException | None]
@@ -24,6 +24,8 @@ class Ends:
 
     def handle(self, message: Message, ended: asyncio.Future[End]) -> None:
         try:
+            if message._lease.has_ended():
+                raise LeaseEnded
             self._ends.append((ended, (self._handler(message), None)))
         except BaseException as error:
             self._ends.append((ended, (None, error)))

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from . import _tracing
 from ._channel import Channel
 from ._job import Job, Settlement
-from ._message import Bury, Later, Message, Retry
+from ._message import Bury, Later, LeaseEnded, Message, Retry
 from ._reasons import plain_reason, typed_reason
 
 log = logging.getLogger("nsquorum")
@@ -57,6 +57,8 @@ class Handling:
                 await self._call_handler(job)
         except NotStarted as error:
             self.fatal = error
+            return Settlement(job, "return")
+        except LeaseEnded:
             return Settlement(job, "return")
         except Retry as retry:
             return Settlement(job, "retry", str(retry), retry.delay)

@@ -1,12 +1,12 @@
 """What a handler gets, and what it can raise."""
 
 import math
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
+from ._clock import lease_clock
 from ._durations import Duration, seconds
 
 
@@ -14,6 +14,7 @@ from ._durations import Duration, seconds
 class Lease:
     receipt: str = ""
     ends_at: float = math.inf
+    """A time of `lease_clock`."""
     extend_at: float = math.inf
     is_end_final: bool = False
     """A node has answered that the lease is lost, or has reached its limit."""
@@ -21,13 +22,17 @@ class Lease:
     """`is_lease_lost` has been true, so the handler may have given up."""
 
     def has_ended(self) -> bool:
-        return time.monotonic() >= self.ends_at
+        return lease_clock() >= self.ends_at
 
     def adopt(self, newer: "Lease") -> None:
         self.receipt = newer.receipt
         self.ends_at = newer.ends_at
         self.extend_at = newer.extend_at
         self.is_end_final = newer.is_end_final
+
+
+class LeaseEnded(Exception):
+    """A lease has ended while its message waited for a handler's thread."""
 
 
 class Headers(dict[str, str]):

@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from ._clock import lease_clock
 from ._failures import Failure, Kind, is_from_node, of_response, of_silence
 from ._health import Contact
 from ._http import NoResponse, Request, Response, Send, Sleep, Steps, T
@@ -145,6 +146,7 @@ class Call:
     """When the first attempt began whose outcome is unknown."""
     tried_node: Node | None = None
     tried_at: float = 0
+    tried_at_by_lease_clock: float = 0
     _away_until: dict[Node, float] = field(default_factory=dict)
     """The times that nodes have named with Retry-After."""
 
@@ -223,6 +225,7 @@ class Call:
     ) -> Steps[T | Failure]:
         self.tried_node = node
         self.tried_at = time.monotonic()
+        self.tried_at_by_lease_clock = lease_clock()
         names = self.polls.names_for(request.path) if self.polls else PollNames()
         if self.unknown_since is not None:
             request = request.as_repeat(self.tried_at - self.unknown_since)

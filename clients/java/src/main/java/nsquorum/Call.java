@@ -26,7 +26,7 @@ final class Call {
     private final Set<Node> denying = new HashSet<>();
     private final Map<Node, Long> notBefore = new HashMap<>();
     private Node lastTried;
-    private long lastTriedAt;
+    private Moment lastTriedAt;
     private long roundTripNs;
     // When the first attempt began whose outcome is unknown.
     private long unknownSince = Time.NEVER;
@@ -52,7 +52,7 @@ final class Call {
         return lastTried;
     }
 
-    long lastTriedAt() {
+    Moment lastTriedAt() {
         return lastTriedAt;
     }
 
@@ -112,7 +112,7 @@ final class Call {
                     case NOT_STORED, UNKNOWN -> cluster.preferred().compareAndSet(node, cluster.after(node));
                 }
                 if (failure.kind == Failure.Kind.UNKNOWN) {
-                    unknownSince = Math.min(unknownSince, lastTriedAt);
+                    unknownSince = Math.min(unknownSince, lastTriedAt.monotonicMs());
                 }
                 if (cause == null || failure.isAnswerOfNode() || !cause.isAnswerOfNode()) {
                     cause = failure;
@@ -147,7 +147,7 @@ final class Call {
     private <T> T attempt(Node node, Request request, String token, Function<Response, T> read, boolean isRetry)
             throws Failure {
         lastTried = node;
-        lastTriedAt = Time.now();
+        lastTriedAt = Moment.now();
         Response response = null;
         try {
             long sentAtNs = System.nanoTime();

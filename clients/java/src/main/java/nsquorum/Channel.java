@@ -28,6 +28,7 @@ final class Channel {
     private final Contact contact;
     private final Pace pace;
     private final String topic;
+    private final long pollMs;
     // Not the client's budget, because failing publishes must not cost a lease.
     private final Budget budget = new Budget();
     private volatile boolean takesResultsWithPolls;
@@ -38,14 +39,16 @@ final class Channel {
         this.contact = contact;
         this.pace = pace;
         this.topic = settings.topic();
+        // A lease counts from its poll's request, so the wait must leave most of the lease.
+        this.pollMs = Math.min(POLL_MS, Lease.periodMs(settings.leaseMs()));
     }
 
     /** Outlasts any outage, until the worker stops. */
     List<Delivery> receive(int count, BooleanSupplier isStopping) throws Refused {
-        var request = new Request("/receive", receiveQuery(count), Map.of(), new byte[0], POLL_MS);
+        var request = new Request("/receive", receiveQuery(count), Map.of(), new byte[0], pollMs);
         var call = new Call(cluster, budget, contact, Time.NEVER, isStopping);
         try {
-            return call.ask(request, response -> readDeliveries(LongBodies.parse(response.body()), call, POLL_MS));
+            return call.ask(request, response -> readDeliveries(LongBodies.parse(response.body()), call));
         } catch (Unavailable stopped) {
             return List.of();
         } catch (Refused refusal) {
@@ -70,7 +73,7 @@ final class Channel {
                 JsonObject answer = LongBodies.parse(response.body());
                 warnOfResults(settlements, readResults(answer, settlements.size()));
                 pace.noteRoundTrip(call.roundTripNs());
-                return readDeliveries(answer, call, 0);
+                return readDeliveries(answer, call);
             }));
         } catch (QueueException error) {
             takesResultsWithPolls = false;
@@ -83,7 +86,7 @@ final class Channel {
                 "topic", topic,
                 "channel", settings.channel(),
                 "count", Integer.toString(count),
-                "wait", POLL_MS + "ms",
+                "wait", pollMs + "ms",
                 "lease", settings.leaseMs() + "ms",
                 "client_id", settings.clientId());
     }
@@ -100,9 +103,9 @@ final class Channel {
         };
     }
 
-    private List<Delivery> readDeliveries(JsonObject answer, Call call, long waitMs) {
-        // A late answer may have waited for the network or a paused JVM, while its leases ran.
-        long leasedAt = Math.min(Time.now(), call.lastTriedAt() + waitMs);
+    private List<Delivery> readDeliveries(JsonObject answer, Call call) {
+        // The leases may have run since the request, while the answer waited for the network or a paused JVM.
+        Moment leasedAt = call.lastTriedAt();
         List<Delivery> deliveries = new ArrayList<>();
         for (JsonElement element : answer.getAsJsonArray("messages")) {
             deliveries.add(Delivery.read(element.getAsJsonObject(), call.lastTried(), leasedAt, settings.leaseMs()));
@@ -115,10 +118,10 @@ final class Channel {
     }
 
     void extend(List<Lease> leases) {
-        long askedAt = Time.now();
+        Moment askedAt = Moment.now();
         var items = new JsonArray();
         for (Lease lease : leases) {
-            lease.noteAsked(askedAt);
+            lease.noteAsked(askedAt.monotonicMs());
             var item = new JsonObject();
             item.addProperty("receipt", lease.receipt());
             item.addProperty("action", "extend");

@@ -32,7 +32,7 @@ record Delivery(
         AtomicBoolean lossSeen)
         implements Message {
 
-    static Delivery read(JsonObject item, Node node, long leasedAt, long leaseMs) {
+    static Delivery read(JsonObject item, Node node, Moment leasedAt, long leaseMs) {
         byte[] body = Base64.getDecoder().decode(item.get("body").getAsString());
         var checksum = new CRC32C();
         checksum.update(body);

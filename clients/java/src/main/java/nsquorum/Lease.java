@@ -6,15 +6,17 @@ final class Lease {
 
     private final String receipt;
     private final long lengthMs;
-    private long endsAt;
+    private Moment grantedAt;
+    private long grantedMs;
     private long extendAt;
     private boolean isEndFinal;
 
-    Lease(String receipt, long beganAt, long lengthMs) {
+    Lease(String receipt, Moment beganAt, long lengthMs) {
         this.receipt = receipt;
         this.lengthMs = lengthMs;
-        this.endsAt = beganAt + lengthMs;
-        this.extendAt = beganAt + periodMs(lengthMs);
+        this.grantedAt = beganAt;
+        this.grantedMs = lengthMs;
+        this.extendAt = beganAt.monotonicMs() + periodMs(lengthMs);
     }
 
     /** The time between two extensions. */
@@ -36,8 +38,9 @@ final class Lease {
     }
 
     /** A node grants 0 for a lost lease, and less than the length at its limit for leases. */
-    synchronized void noteGranted(long askedAt, long grantedMs) {
-        endsAt = askedAt + grantedMs;
+    synchronized void noteGranted(Moment askedAt, long grantedMs) {
+        this.grantedAt = askedAt;
+        this.grantedMs = grantedMs;
         isEndFinal = grantedMs < lengthMs;
         if (grantedMs == 0) {
             extendAt = Time.NEVER;
@@ -46,7 +49,7 @@ final class Lease {
 
     /** True also while no node answers, although a later extension may still succeed. */
     synchronized boolean mayBeLost() {
-        return Time.now() >= endsAt;
+        return grantedAt.ageMs() >= grantedMs;
     }
 
     synchronized boolean isLost() {

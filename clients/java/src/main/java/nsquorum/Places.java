@@ -92,13 +92,19 @@ final class Places {
     synchronized Job next(Job handled) {
         running.remove(handled);
         for (Job job = waiting.poll(); job != null; job = waiting.poll()) {
-            if (!isStopping.getAsBoolean() && !job.lease().mayBeLost()) {
+            if (!isStopping.getAsBoolean()) {
                 running.add(job);
                 return job;
             }
             returnUnbegun(job);
         }
         return null;
+    }
+
+    /** Gives back a job whose handler must not begin. Returns the job that begins instead, or null. */
+    synchronized Job skip(Job unbegun) {
+        returnUnbegun(unbegun);
+        return next(unbegun);
     }
 
     /** Gives back the jobs that have waited too long, or all waiting ones once the worker stops. */

@@ -165,6 +165,10 @@ final class WorkerThreads {
     private void handleFrom(Job first) {
         Job job = first;
         while (job != null) {
+            if (job.lease().mayBeLost()) {
+                job = places.skip(job);
+                continue;
+            }
             long beganAt = System.nanoTime();
             Settlement settlement = runner.run(job);
             pace.noteHandler(System.nanoTime() - beganAt);
