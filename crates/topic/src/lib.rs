@@ -77,7 +77,7 @@ pub use settings::set_up::{ChannelSetUp, SetUp};
 pub use settings::{ChannelRules, ChannelSettings, InvalidSetting, SETTINGS, Setting, SettingSpec, Settings};
 pub use state::digest::Digest;
 pub use state::{
-    Accepted, Applied, Channels, Config, Decision, Effect, Impossible, Queue, Refusal, RefusedPart, TopicState,
-    Unclaimed, Usage,
+    Accepted, Applied, Channels, Config, Decision, DroppedDuplicates, Effect, Impossible, Queue, Refusal, RefusedPart,
+    TopicState, Unclaimed, Usage,
 };
 pub use time::log_clock::LogClock;

@@ -413,14 +413,14 @@ def delete_channel(run, admin, by_lookup):
 
 def tombstone(run, admin, by_lookup):
     """Nothing goes, neither messages nor channels, whichever node is tombstoned; it is hidden and comes back."""
-    if not by_lookup:
-        return  # without a lookup service there are no tombstones: nsqadmin just deletes
-    topic, cluster = "tombstoned", run.cluster
+    topic, cluster = f"tombstoned-{by_lookup}", run.cluster
     cluster.create(topic, "c")
     with Traffic(cluster, topic) as traffic:
         for node in cluster.every("http"):
             traffic.until_more()
             admin.click("DELETE", f"/nodes/{node}", {"topic": topic})
+            if not by_lookup:
+                continue  # only a lookup service can hide a node
             for address in cluster.every("lookup_http"):
                 listed = [f"{found['broadcast_address']}:{found['http_port']}" for found in get_json(address, f"/lookup?topic={topic}")["producers"]]
                 check(node not in listed, f"/lookup at {address}: {listed}")

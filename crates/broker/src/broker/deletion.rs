@@ -40,7 +40,7 @@ impl Broker {
             .cluster()
             .tombstoned_nodes(topic)
             .contains_key(&cluster.identity().node);
-        if options.from_nsq_route && is_tombstoned {
+        if options.is_tombstone || (options.from_nsq_route && is_tombstoned) {
             // The messages belong to all nodes, and consumers get them from the others meanwhile.
             return Ok(skipped(topic, "tombstoned"));
         }

@@ -90,11 +90,17 @@ impl Readiness {
             if now.since(*since) >= BROKEN_TOPIC_WAIT_MAX && is_broken(group, &predecessors) {
                 continue;
             }
-            let wanted = metadata
-                .topic(name)
-                .map(|record| metadata.replicas.wanted_nodes(&record));
-            let must_vote = wanted.is_some_and(|nodes| nodes.contains(&me));
-            if let Some(why) = obstacle(group, me, &predecessors, must_vote) {
+            let record = metadata.topic(name);
+            let wanted = record
+                .map(|record| metadata.replicas.wanted_nodes(&record))
+                .unwrap_or_default();
+            // That move would give up a copy on another node for one that is gone.
+            if wanted.iter().any(|node| predecessors.contains(node)) {
+                return Err(format!(
+                    "the topic {name} is still to be on the node that this one replaces"
+                ));
+            }
+            if let Some(why) = obstacle(group, me, &predecessors, wanted.contains(&me)) {
                 return Err(format!("the topic {name} {why}"));
             }
         }
@@ -189,6 +195,19 @@ mod tests {
         };
         assert!(without_leader(&[1, 2, 4], BROKEN_TOPIC_WAIT_MAX));
         assert!(!without_leader(&[1, 2, 3], BROKEN_TOPIC_WAIT_MAX));
-        assert!(judge(&[1, 2, 4], &[1, 2, 4], 0) && readiness.is_reached());
+        let whole = status(&[1, 2, 4], &[1, 2, 4], 0);
+        assert!(
+            readiness.judge(&whole, &metadata, Monotonic::START).is_err(),
+            "it is still to be on node 3"
+        );
+        let place = MetadataCommand::PlaceTopic {
+            name: name.to_string(),
+            group: record.group.get(),
+            nodes: BTreeSet::from([1, 2, 4]),
+            is_by_hand: false,
+        };
+        let mut placed = metadata.clone();
+        placed.apply(&place).expect("valid");
+        assert!(readiness.judge(&whole, &placed, Monotonic::START).is_ok() && readiness.is_reached());
     }
 }

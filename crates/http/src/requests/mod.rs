@@ -34,9 +34,9 @@ use arrival::{Arrival, Departure};
 /// Further requests that are read while a long poll waits.
 const PIPELINED_BYTES_MAX: usize = 8 << 10;
 /// What NSQ's own tools accept.
-const NSQ_MEDIA_TYPE: &str = "application/vnd.nsq";
+pub(crate) const NSQ_MEDIA_TYPE: &str = "application/vnd.nsq";
 /// How the user agent of a Go program begins, unless the program sets one.
-const GO_USER_AGENT: &str = "Go-http-client";
+pub(crate) const GO_USER_AGENT: &str = "Go-http-client";
 /// The headers that hyper or an endpoint looks at, beside those of proxies.
 const KEPT: [&str; 14] = [
     "authorization",
@@ -420,12 +420,6 @@ fn pass_essence(line: &[u8], output: &mut BytesMut) {
             output.extend_from_slice(&[b"Cookie:", cookie, b"\r\n"].concat());
         }
     }
-}
-
-/// nsqadmin asks for NSQ's media type, and leaves Go's user agent as it is.
-pub fn is_from_nsqadmin(request: &crate::Request) -> bool {
-    let has = |name: &str, wanted: &str| request.headers().get(name).is_some_and(|value| value == wanted);
-    has("accept", NSQ_MEDIA_TYPE) && has("user-agent", GO_USER_AGENT)
 }
 
 /// Passes a request line on. The address is what stands between its first two spaces.

@@ -42,7 +42,8 @@
 //!      version 12: all of version 11, and behind the given-up messages the numbers of all of them; behind each
 //!      channel a u16 for each exception, how often it was put back, and the kinds of its failures
 //!      (`failure_kinds`); and at the end the ids of calls (`calls`)
-//!      version 13: all of version 12, and the unclaimed messages (`unclaimed`)
+//!      version 13: all of version 12, the unclaimed messages (`unclaimed`), and the originals of dropped
+//!      duplicates (`dropped_duplicates`)
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -87,8 +88,8 @@ use crate::session::Sessions;
 use crate::time::deferral::Deferrals;
 use crate::time::past_clocks::PastClocks;
 use crate::{
-    Calls, Copies, FormatError, GivenUp, LeaderStart, LogClock, LogTime, MedianTime, Requests, Seq, Setting, Settings,
-    Sweep, TermStarts, TopicState, Unclaimed,
+    Calls, Copies, DroppedDuplicates, FormatError, GivenUp, LeaderStart, LogClock, LogTime, MedianTime, Requests, Seq,
+    Setting, Settings, Sweep, TermStarts, TopicState, Unclaimed,
 };
 
 const MAGIC: u32 = u32::from_le_bytes(*b"NSQt");
@@ -194,6 +195,7 @@ impl TopicState {
         }
         if version >= VERSION_LEVEL_18 {
             self.queue.unclaimed.encode(&mut out);
+            self.queue.dropped_duplicates.encode(&mut out);
         }
         out
     }
@@ -313,6 +315,7 @@ impl TopicState {
         }
         if version >= VERSION_LEVEL_18 {
             state.queue.unclaimed = Unclaimed::decode(reader)?;
+            state.queue.dropped_duplicates = DroppedDuplicates::decode(reader)?;
         }
         Ok((Layout { version, last_term }, state))
     }

@@ -101,6 +101,7 @@ impl TopicState {
             | Event::Call(_)
             | Event::ForgetCalls { .. }
             | Event::DropUnclaimed { .. }
+            | Event::Republished { .. }
             | Event::BeginRun { .. }
             | Event::Copies(_)
             | Event::Resent { .. }

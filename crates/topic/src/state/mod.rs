@@ -40,7 +40,7 @@ use versions::{VERSION_EMPTY, VERSION_HISTORIES, VERSION_LEVEL_18, VERSION_SETTI
 pub use channels::Channels;
 pub use config::{Config, RefusedPart};
 pub use outcome::{Accepted, Applied, Decision, Effect, Impossible, Refusal, Usage};
-pub use queue::{Queue, Unclaimed};
+pub use queue::{DroppedDuplicates, Queue, Unclaimed};
 
 /// The state of one topic.
 ///

@@ -40,6 +40,7 @@ impl TopicState {
                 + self.copies.encoded_bytes_max()
                 + self.calls.encoded_bytes()
                 + self.queue.unclaimed.encoded_bytes_max()
+                + self.queue.dropped_duplicates.encoded_bytes_max()
                 + self.history_bytes(),
         }
     }

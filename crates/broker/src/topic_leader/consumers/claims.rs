@@ -361,14 +361,13 @@ fn put_in_flight(
     token: &DeliveryToken,
     is_current: bool,
 ) -> bool {
-    // Duplicates wait for the claims that come in time, and for no others.
+    // A duplicate waits only for deliveries that its leader knows: its own, and those that are claimed in time.
     let is_late = consumer.node.is_some() && !dispatcher.awaits_claims();
     let served = dispatcher.channels_mut().get_mut(token.channel);
     let (Some(served), Some(channel)) = (served, state.channel(token.channel)) else {
         return false;
     };
-    let is_republished = is_late && served.republished.contains(token.seq);
-    if is_republished || state.queue.predates_revival(token.channel, token.seq, token.attempts) {
+    if state.queue.predates_revival(token.channel, token.seq, token.attempts) {
         return false;
     }
     let mut held = InFlight::claimed(consumer, token);
@@ -382,6 +381,10 @@ fn put_in_flight(
         let attempts_before = logged.map_or(0, |logged| logged.attempts.get());
         held.attempts = Attempts::new(attempts_before.saturating_add(1));
         held.is_doubtful = true;
+    }
+    let may_be_unknown = is_late || token.term < served.republished.inherited_term;
+    if may_be_unknown && served.republished.contains(token.seq) {
+        served.republished.doubt(token.seq, consumer);
     }
     served.hold(token.seq, held, state)
 }

@@ -49,9 +49,7 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         event.outcome = LeaseOutcome::Returned;
     }
     let connection = held.filter(|held| held.is(&token) && !held.is_http());
-    if let Some(connection) = connection.map(|held| held.consumer)
-        && topic.state.settings().dedup_key().is_some()
-    {
+    if let Some(connection) = connection.map(|held| held.consumer) {
         event.outcome = outcome_beside_duplicates(&event, connection, served);
     }
     let holder = match event.outcome {
@@ -116,11 +114,11 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     }
 }
 
-/// What an event of the connection that holds a message amounts to, on a topic that drops duplicates.
+/// What an event of the connection that holds a message amounts to, given the duplicates of that message.
 fn outcome_beside_duplicates(event: &LeaseEvent, connection: ConsumerId, served: &mut ServedChannel) -> LeaseOutcome {
     let seq = event.token.seq;
     match event.outcome {
-        LeaseOutcome::TimedOut => served.republished.note_timeout(seq, connection),
+        LeaseOutcome::TimedOut => served.republished.doubt(seq, connection),
         LeaseOutcome::Finished | LeaseOutcome::HANDLED if served.republished.cancels_fin(seq, connection) => {
             return LeaseOutcome::Requeued { delay_ms: 0 };
         }

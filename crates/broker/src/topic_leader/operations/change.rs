@@ -135,8 +135,8 @@ impl RunningChange {
         if self.change != TopicChange::DeleteTopic || self.options.dry_run || !self.options.is_from_nsqadmin() {
             return false;
         }
-        let listed_count = self.options.nsqadmin_nodes as usize;
-        !leader.deletion_requests.add(self.mark.node, listed_count, leader.now)
+        let follows_another = leader.deletion_requests.add(self.mark.node, leader.now);
+        !follows_another && self.options.nsqadmin_nodes > 1
     }
 
     /// The part of its bound that says what it acts on.

@@ -6,8 +6,10 @@
 
 use std::sync::Arc;
 
+use nsquorum_ids::FeatureLevel;
 use nsquorum_ids::LogIndex;
-use nsquorum_topic::{Seq, SessionVerdict, TopicState};
+use nsquorum_protocol::Call;
+use nsquorum_topic::{Event, Seq, SeqRange, SeqSet, SessionVerdict, TopicState};
 
 use super::admitted_calls::{AdmittedCalls, call_of, is_remembered};
 use super::admitted_keys::AdmittedKeys;
@@ -190,8 +192,10 @@ impl Deduplication {
         known: &mut PublishInputs<'_>,
     ) -> Result<Verdict, Arc<ReadError>> {
         let call = call_of(publish, known);
-        if let Some(verdict) = call.and_then(|call| self.calls.verdict_on_repeat(call, publish, known)) {
-            return Ok(verdict);
+        if let Some(call) = call
+            && let Some(numbers) = self.calls.numbers_of(call, publish, known)
+        {
+            return Ok(self.verdict_on_repeat(call, numbers, publish, known));
         }
         let mut draft = VerdictDraft::new(known, &self.admitted, begin, self.observations, publish.given.machine);
         let result = match publish.forwarded() {
@@ -219,9 +223,56 @@ impl Deduplication {
         self.observations = changes.observations;
         known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
         self.admitted.add(changes.holders);
-        self.originals.extend(changes.originals);
+        self.note_dropped(changes.originals, &mut verdict, known);
         Ok(verdict)
     }
+
+    /// A consumer that retries by publishing can write the same `Idempotency-Key`, but not a library's random id.
+    fn verdict_on_repeat(
+        &mut self,
+        call: Call,
+        numbers: SeqRange,
+        publish: &Publish,
+        known: &PublishInputs<'_>,
+    ) -> Verdict {
+        let mut verdict = self.calls.verdict_on_repeat(call, numbers, known);
+        let machine = publish.given.machine;
+        if publish.given.idempotency_key.is_some() {
+            let originals = Vec::from_iter((0..numbers.count()).map(|count| numbers.first().plus(count)));
+            let held = originals
+                .iter()
+                .filter(|seq| machine.is_some() && known.is_held(**seq, machine));
+            verdict.held.extend(held);
+            self.note_dropped(originals, &mut verdict, known);
+        }
+        verdict
+    }
+
+    fn note_dropped(&mut self, originals: Vec<Seq>, verdict: &mut Verdict, known: &PublishInputs<'_>) {
+        verdict.events.extend(republished_event(&originals, known));
+        self.originals.extend(originals);
+    }
+}
+
+/// Tells later leaders of the dropped duplicates whose originals a consumer may have had.
+fn republished_event(originals: &[Seq], known: &PublishInputs<'_>) -> Option<Event> {
+    if known.feature_level < FeatureLevel::CURRENT {
+        return None;
+    }
+    let mut numbers = SeqSet::default();
+    for seq in originals {
+        let mut channels = known.dispatcher.channels().iter();
+        if channels.any(|(id, served)| {
+            known
+                .state
+                .channel(id)
+                .is_some_and(|of| served.may_have_delivered(*seq, of))
+        }) {
+            numbers.add(*seq);
+        }
+    }
+    let ranges = Vec::from_iter(numbers.ranges());
+    (!ranges.is_empty()).then_some(Event::Republished { ranges })
 }
 
 /// Among several messages that a session has stored, some may have been duplicates whose answer had to wait.

@@ -1,6 +1,7 @@
 //! Where each message is: in the topic, unfinished on a channel, given up, or only kept.
 
 mod creating;
+mod dropped_duplicates;
 mod encoding;
 mod finishing;
 mod giving_up;
@@ -11,6 +12,7 @@ mod withdrawing;
 
 use std::time::Duration;
 
+pub use self::dropped_duplicates::DroppedDuplicates;
 pub use self::unclaimed::Unclaimed;
 use super::channels::Channels;
 use super::step::Step;
@@ -44,6 +46,8 @@ pub struct Queue {
     pub given_up: GivenUp,
     /// The messages that have left the topic, and still wait for a lasting channel.
     pub unclaimed: Unclaimed,
+    /// The messages that a consumer may have published again.
+    pub dropped_duplicates: DroppedDuplicates,
 }
 
 impl Queue {
@@ -59,6 +63,7 @@ impl Queue {
             deferrals: Deferrals::default(),
             given_up: GivenUp::default(),
             unclaimed: Unclaimed::default(),
+            dropped_duplicates: DroppedDuplicates::default(),
         }
     }
 

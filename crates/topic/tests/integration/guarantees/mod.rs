@@ -14,6 +14,7 @@ mod histories;
 mod kept_log;
 mod leases;
 mod order_keys;
+mod republished;
 mod set_ups;
 mod term_starts;
 mod topic;

@@ -65,6 +65,8 @@ pub(in crate::topic_leader) struct ServedChannel {
     pub(in crate::topic_leader) polled: PolledLeases,
     pub(in crate::topic_leader) pollers: Pollers,
     pub(in crate::topic_leader) republished: Republished,
+    /// An earlier leader may have delivered any message below this one.
+    inherited_end: Seq,
     /// The reserved consumer has got its message.
     pub(in crate::topic_leader) is_trying_alone: bool,
     /// It reads although no consumer has room, to give keys their turns, or to learn what is parked behind its dead
@@ -87,6 +89,7 @@ impl ServedChannel {
             polled: PolledLeases::default(),
             pollers: Pollers::default(),
             republished: Republished::new(channel, state),
+            inherited_end: state.readable_end(),
             is_trying_alone: false,
             looks_ahead: channel.rules().is_ordered,
         }
@@ -203,11 +206,15 @@ impl ServedChannel {
         can_finish && !is_elsewhere
     }
 
+    /// Whether a consumer may have had the message, from this leader or an earlier one, and could still finish it.
+    pub(in crate::topic_leader) fn may_have_delivered(&self, seq: Seq, channel: &Channel) -> bool {
+        seq < self.queue.unread_from().max(self.inherited_end) && !channel.is_finished(seq)
+    }
+
     /// A duplicate of the message was dropped.
     pub(in crate::topic_leader) fn note_republished(&mut self, seq: Seq, channel: &Channel) {
-        if !channel.is_finished(seq) {
-            let is_read = seq < self.queue.unread_from();
-            self.republished.add(seq, is_read);
+        if self.may_have_delivered(seq, channel) {
+            self.republished.add(seq);
         }
     }
 

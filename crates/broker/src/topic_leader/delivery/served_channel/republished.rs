@@ -1,10 +1,11 @@
 //! Unfinished messages of a channel whose duplicates were dropped after a delivery.
 //!
-//! A consumer may have retried by that publish, and finishes the message next. Duplicates wait for a delivery that is
-//! in flight. So the finish does not count if it is, or may be, of a delivery that had ended.
+//! A consumer may have retried by that publish, and finishes the message next. A duplicate waits for a delivery that
+//! its leader knows to be in flight. So the finish of any other delivery does not count.
 
 use std::collections::BTreeMap;
 
+use nsquorum_ids::Term;
 use nsquorum_topic::{Channel, Seq, SeqRange, SeqSet, TopicState};
 
 use super::ConsumerId;
@@ -12,51 +13,39 @@ use super::ConsumerId;
 #[derive(Debug)]
 pub(in crate::topic_leader) struct Republished {
     numbers: SeqSet,
-    /// The connection at which an unfinished message has last timed out. A `FIN` names no delivery, so one from there
-    /// may be meant for an earlier delivery than the one that it ends.
-    timed_out_at: BTreeMap<Seq, ConsumerId>,
-    /// An earlier leader may have delivered any message below this one.
-    inherited_end: Seq,
+    /// The connection whose `FIN` of a message may be of such a delivery. The message has timed out there before, and
+    /// a `FIN` names no delivery. Or a leader did not know that the connection held it.
+    doubted: BTreeMap<Seq, ConsumerId>,
+    /// The last earlier leader that has dropped a duplicate. It may not have known the deliveries of leaders before it.
+    pub(in crate::topic_leader) inherited_term: Term,
 }
 
 impl Republished {
-    /// The log does not say which duplicates were dropped, so every message that has come back counts.
     pub(super) fn new(channel: &Channel, state: &TopicState) -> Self {
-        let mut numbers = SeqSet::default();
-        if state.settings().dedup_key().is_some() {
-            for (seq, _) in channel.exceptions() {
-                numbers.add(seq);
-            }
-        }
+        let mut numbers = state.queue.dropped_duplicates.originals().clone();
+        numbers.remove_below(channel.floor());
         Self {
             numbers,
-            timed_out_at: BTreeMap::new(),
-            inherited_end: state.readable_end(),
+            doubted: BTreeMap::new(),
+            inherited_term: state.queue.dropped_duplicates.last_term(),
         }
     }
 
-    /// `is_read` says whether this leader may have delivered the message.
-    pub(super) fn add(&mut self, seq: Seq, is_read: bool) {
-        if is_read || seq < self.inherited_end {
-            self.numbers.add(seq);
-        }
+    pub(super) fn add(&mut self, seq: Seq) {
+        self.numbers.add(seq);
     }
 
     pub(in crate::topic_leader) fn contains(&self, seq: Seq) -> bool {
         self.numbers.contains(seq)
     }
 
-    pub(in crate::topic_leader) fn note_timeout(&mut self, seq: Seq, connection: ConsumerId) {
-        self.timed_out_at.insert(seq, connection);
+    pub(in crate::topic_leader) fn doubt(&mut self, seq: Seq, connection: ConsumerId) {
+        self.doubted.insert(seq, connection);
     }
 
     /// Whether this connection's `FIN` does not count. A duplicate cancels only one, so a later success does.
     pub(in crate::topic_leader) fn cancels_fin(&mut self, seq: Seq, connection: ConsumerId) -> bool {
-        let cancels = self.contains(seq) && self.timed_out_at.get(&seq) == Some(&connection);
-        if cancels {
-            self.numbers.remove_range(SeqRange::single(seq));
-        }
-        cancels
+        self.doubted.get(&seq) == Some(&connection) && self.numbers.remove(seq)
     }
 
     /// Messages also leave without a finish, as dead letters or by a seek. Those go when the floor passes them.
@@ -64,13 +53,13 @@ impl Republished {
         self.forget_below(channel.floor());
         for range in ranges {
             self.numbers.remove_range(*range);
-            let timed_out = self.timed_out_at.extract_if(range.first()..=range.last(), |_, _| true);
-            timed_out.for_each(drop);
+            let doubted = self.doubted.extract_if(range.first()..=range.last(), |_, _| true);
+            doubted.for_each(drop);
         }
     }
 
     pub(super) fn forget_below(&mut self, end: Seq) {
         self.numbers.remove_below(end);
-        self.timed_out_at.extract_if(..end, |_, _| true).for_each(drop);
+        self.doubted.extract_if(..end, |_, _| true).for_each(drop);
     }
 }

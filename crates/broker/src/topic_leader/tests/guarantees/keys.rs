@@ -381,6 +381,17 @@ fn a_call_whose_key_was_released_is_stored_again_and_only_once() {
 }
 
 #[test]
+fn a_repeated_batch_stores_the_message_whose_key_was_released() {
+    let mut rig = Rig::new(&format!("{DEDUP}&max_attempts=1"));
+    rig.call(7, 0, "a b").unwrap();
+    let worker = rig.subscribe("billing", 2);
+    rig.end(worker, 2, REQ);
+    assert_eq!(rig.count("/topic/release_key?id=0000000000000002"), 1);
+    assert_eq!(rig.call(7, 50, "a b/x/again"), checked(1, 1));
+    assert_eq!(rig.stored(), "a b b");
+}
+
+#[test]
 fn the_key_of_a_dead_letter_is_released_although_its_window_ends_meanwhile() {
     let mut rig = Rig::new("dedup_key=body&dedup_window=8s&max_attempts=1");
     rig.publish("a");

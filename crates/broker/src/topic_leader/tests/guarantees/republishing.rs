@@ -109,7 +109,7 @@ fn a_late_finish_over_http_does_not_count_after_a_duplicate_was_dropped() {
 
 #[test]
 fn the_finish_of_a_lease_that_a_new_leader_does_not_know_does_not_count_after_a_duplicate() {
-    for is_republished in [false, true] {
+    for (is_republished, later_leaders) in [(false, 1), (true, 0), (true, 1), (true, 2)] {
         let mut rig = Rig::new(DEDUP);
         rig.publish("a");
         let token = rig.receive();
@@ -118,7 +118,47 @@ fn the_finish_of_a_lease_that_a_new_leader_does_not_know_does_not_count_after_a_
         if is_republished {
             assert_eq!(rig.try_publish("a", 0), checked(1, 1));
         }
+        for _ in 0..later_leaders {
+            rig.restart();
+            rig.lead_again();
+        }
         assert_eq!(rig.is_done(token, FINISH), !is_republished);
+    }
+}
+
+#[test]
+fn a_fin_counts_after_a_change_of_leader_unless_a_leader_in_between_has_dropped_a_duplicate() {
+    for (duplicate_in_term, is_finished) in [(0, true), (1, false), (2, true)] {
+        let (mut rig, worker) = holding("");
+        rig.given.machine = None;
+        rig.ready(worker, 0);
+        for term in 0..3 {
+            if term > 0 {
+                rig.lead_again();
+            }
+            if term == duplicate_in_term {
+                assert_eq!(rig.try_publish("a", 0), checked(1, 1));
+            }
+        }
+        rig.finish(worker, 1);
+        rig.pass_ms(1000);
+        assert_eq!(rig.unfinished("billing").is_empty(), is_finished);
+    }
+}
+
+#[test]
+fn a_repeated_idempotency_key_waits_like_a_duplicate_also_without_a_dedup_key() {
+    for (machine, expected) in [(WORKERS, Err(HELD)), (OUTBOX, checked(1, 1))] {
+        let mut rig = Rig::new("");
+        rig.given.machine = WORKERS;
+        rig.given.idempotency_key = Some(Box::from(&b"INV-1"[..]));
+        rig.call(7, 0, "a").unwrap();
+        rig.subscribe("billing", 1);
+        rig.connect();
+        rig.given.machine = machine;
+        let mut answer = rig.start_publish("a", 0);
+        rig.pass_ms(4100);
+        assert_eq!(answer.try_recv(), Ok(expected));
     }
 }
 
