@@ -35,10 +35,11 @@ type call struct {
 
 	// How many more requests a forwarding node must refuse. Its OK means one disk, so it only gets what all others fail.
 	seekingLeft int
-	// When the first attempt began whose outcome is unknown.
-	unknownSince time.Time
-	triedNode    *node
-	triedAt      time.Time
+	// When the first attempt began whose outcome is unknown. A resend inherits it.
+	unknownSince      time.Time
+	hasUnknownAttempt bool
+	triedNode         *node
+	triedAt           time.Time
 }
 
 func (c *call) mayBeStored() bool { return !c.unknownSince.IsZero() }
@@ -111,7 +112,7 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 		names = c.contact.polls.namesFor(req.path)
 	}
 	if c.mayBeStored() && req.path == publishPath {
-		setAge(req.body, time.Since(c.unknownSince))
+		setAge(req.body, c.unknownSince)
 	}
 	headers, isSeeking := names.headers(), c.seekingLeft > 0
 	if isSeeking {
@@ -139,8 +140,9 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 		}
 	}
 	failed.detail += fmt.Sprintf(" (at %s%s)", target.authority, req.path)
-	if failed.kind == unknown && !c.mayBeStored() {
-		c.unknownSince = c.triedAt
+	if failed.kind == unknown {
+		c.hasUnknownAttempt = true
+		c.unknownSince = valueOr(c.unknownSince, c.triedAt)
 	}
 	// Neither a refusal nor an occasional cancellation is the node's fault.
 	if failed.kind != refused && (!errors.Is(ctx.Err(), context.Canceled) || target.outlastsCallers()) {

@@ -45,6 +45,7 @@ type Client struct {
 	timeout time.Duration
 	tracer  Tracer
 	budget  budget
+	resends resends
 }
 
 // NewClient checks the settings and reads their files. The client connects at its first request.

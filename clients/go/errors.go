@@ -15,7 +15,8 @@ func (e *Refused) Error() string { return e.Code + ": " + e.Detail }
 
 func isRefused(err error) bool { return errors.As(err, new(*Refused)) }
 
-// Unavailable means: keep the message, and send the same bytes later. Find it with [errors.As].
+// Unavailable means: keep the message, and publish it again with the same client and options, which stores it once.
+// Find it with [errors.As].
 type Unavailable struct {
 	// Code names the cause of the last failed attempt for programs, such as NO_ANSWER.
 	Code string

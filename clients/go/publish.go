@@ -101,26 +101,21 @@ func (c *Client) PublishMessages(ctx context.Context, topic string, messages []O
 	return PublishedBatch{Duplicates: stored.Duplicates}, err
 }
 
-// encodeCall gives the call a random id, and the age 0.
-func encodeCall(messages []Outgoing, trace map[string]string) ([]byte, error) {
-	data := make([]byte, callIDBytes+4)
-	fillRandomly(data[:callIDBytes])
+func appendMessages(data []byte, messages []Outgoing, trace map[string]string) []byte {
 	data = binary.BigEndian.AppendUint32(data, uint32(len(messages)))
 	for _, message := range messages {
-		delay := message.Options.Delay
-		if delay > delayMax {
-			return nil, &Refused{"INVALID_DEFER", fmt.Sprintf("the delay %s exceeds every max_defer", delay)}
-		}
 		text := message.Options.encode(trace, len(messages))
-		data = binary.BigEndian.AppendUint32(data, uint32(milliseconds(delay)))
+		data = binary.BigEndian.AppendUint32(data, uint32(milliseconds(message.Options.Delay)))
 		data = append(binary.BigEndian.AppendUint32(data, uint32(len(text))), text...)
 		data = append(binary.BigEndian.AppendUint32(data, uint32(len(message.Body))), message.Body...)
 	}
-	return data, nil
+	return data
 }
 
 // setAge writes into an encoded call how long ago the first attempt began that may have stored it.
-func setAge(call []byte, age time.Duration) {
+func setAge(call []byte, since time.Time) {
+	// Round(0) selects the wall clock, because the monotonic one stops while the machine sleeps.
+	age := larger(time.Since(since), time.Since(since.Round(0)))
 	binary.BigEndian.PutUint32(call[callIDBytes:], uint32(milliseconds(smaller(age+1, delayMax))))
 }
 
@@ -164,21 +159,29 @@ func (c *Client) store(ctx context.Context, topic string, messages []Outgoing, b
 		trace, end = c.tracer.StartSend(ctx, topic, batchSize)
 		defer func() { end(net.JoinHostPort(call.triedNode.host, call.triedNode.port), err) }()
 	}
-	req := request{path: publishPath, query: url.Values{"topic": {topic}}}
-	if req.body, err = encodeCall(messages, trace); err != nil {
-		return confirmation{}, err
+	for _, message := range messages {
+		if delay := message.Options.Delay; delay > delayMax {
+			return confirmation{}, &Refused{"INVALID_DEFER", fmt.Sprintf("the delay %s exceeds every max_defer", delay)}
+		}
 	}
+	taken := c.resends.take(topic, messages)
+	call.unknownSince = taken.since
+	body := appendMessages(binary.BigEndian.AppendUint32(taken.id[:], 0), messages, trace)
+	req := request{path: publishPath, query: url.Values{"topic": {topic}}, body: body}
 	var stored confirmation
-	err = call.ask(ctx, req, stored.read)
+	if err = call.ask(ctx, req, stored.read); err == nil {
+		return stored, nil
+	}
 	var refusal *Refused
-	if errors.As(err, &refusal) && call.mayBeStored() {
+	isForgotten := errors.As(err, &refusal) && refusal.Code == "CALL_FORGOTTEN"
+	if call.mayBeStored() && !isForgotten {
+		c.resends.keep(unknownCall{digestOf(topic, messages), taken.id, call.unknownSince})
+	}
+	if refusal != nil && (call.hasUnknownAttempt || isForgotten) {
 		detail := refusal.Detail + ", but an earlier attempt may have stored the message"
 		return confirmation{}, &Unavailable{Code: refusal.Code, Detail: detail, MayBeStored: true}
 	}
-	if err != nil {
-		return confirmation{}, err
-	}
-	return stored, nil
+	return confirmation{}, err
 }
 
 // hasRoomFor says whether a trace context fits beside the caller's headers, which take precedence.

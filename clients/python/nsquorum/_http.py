@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 import httptools
 
-from ._durations import milliseconds
+from ._durations import SECONDS_MAX, milliseconds
 from ._settings import Node
 
 # Far above an answer of /receive, also with a raised --max-msg-size.
@@ -37,7 +37,7 @@ class Request:
         """After its id, a publish says how long ago the first attempt began that may have stored it."""
         if self.path != "/publish":
             return self
-        age = max(1, milliseconds(age_s)).to_bytes(4, "big")
+        age = max(1, milliseconds(min(age_s, SECONDS_MAX))).to_bytes(4, "big")
         return replace(self, body=self.body[:CALL_ID_BYTES] + age + self.body[CALL_ID_BYTES + len(age) :])
 
     def encode(self, node: Node, headers: Mapping[str, str]) -> bytes:

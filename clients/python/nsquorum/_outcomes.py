@@ -38,7 +38,10 @@ class Refused(Error):
 
 
 class Unavailable(Error):
-    """Keep the message, and send the same bytes later. If `may_be_stored` is false, this call has stored nothing."""
+    """Keep the message, and publish it again with the same client and options, which stores it once.
+
+    If `may_be_stored` is false, this call has stored nothing.
+    """
 
     def __init__(self, code: str, detail: str, may_be_stored: bool = True) -> None:
         super().__init__(code, detail)

@@ -88,14 +88,13 @@ def u32(number: int) -> bytes:
     return number.to_bytes(4, "big")
 
 
-def encode_call(messages: list[Outgoing], context: dict[str, str]) -> bytes:
-    # The id comes from the system, because a generator's state would repeat after a fork.
-    parts = [os.urandom(CALL_ID_BYTES), u32(0), u32(len(messages))]
+def encode_messages(messages: list[Outgoing], context: dict[str, str]) -> bytes:
+    parts = [u32(len(messages))]
     for message in messages:
         keys = {"dedup_key": message.dedup_key, "order_key": message.order_key}
         query = checked_texts({name: key for name, key in keys.items() if key is not None})
         headers = with_context(checked_texts(message.headers or {}), context, len(messages))
-        text = encode_query(query | {f"header.{name}": value for name, value in headers.items()}).encode()
+        text = encode_query(query | {f"header.{name}": value for name, value in sorted(headers.items())}).encode()
         delay_ms = 0 if message.delay is None else milliseconds(seconds("delay", message.delay))
         body = bytes_of(message.body)
         parts += [u32(delay_ms), u32(len(text)), text, u32(len(body)), body]
@@ -126,10 +125,21 @@ def publish_batch(
 def store(call: Call, topic: str, messages: list[Outgoing], batch_count: int | None) -> Steps[Receipt]:
     query = checked_texts({"topic": topic})
     with _tracing.sending(topic, call, batch_count) as context:
+        # A resend has another trace context, so it is recognised without one.
+        content = encode_messages(messages, {})
+        sent = encode_messages(messages, context) if context else content
+        # The id comes from the system, because a generator's state would repeat after a fork.
+        call_id = os.urandom(CALL_ID_BYTES)
+        if earlier := call.cluster.resends.take(topic, content):
+            call_id = earlier.id
+            call.unknown_since = earlier.since
         try:
-            return (yield from call.ask(Request("/publish", query, encode_call(messages, context)), read_receipt))
-        except Refused as refusal:
-            if not call.may_be_stored:
+            return (yield from call.ask(Request("/publish", query, call_id + u32(0) + sent), read_receipt))
+        except BaseException as error:
+            is_forgotten = isinstance(error, Refused) and error.code == "CALL_FORGOTTEN"
+            if call.unknown_since is not None and not is_forgotten:
+                call.cluster.resends.keep(topic, content, call_id, call.unknown_since)
+            if not isinstance(error, Refused) or not (call.has_unknown_attempt or is_forgotten):
                 raise
-            detail = f"{refusal.detail}, but an earlier attempt may have stored the message"
-            raise Unavailable(refusal.code, detail, may_be_stored=True) from None
+            detail = f"{error.detail}, but an earlier attempt may have stored the message"
+            raise Unavailable(error.code, detail, may_be_stored=True) from None

@@ -16,6 +16,7 @@ from ._http import NoResponse, Request, Response, Send, Sleep, Steps, T
 from ._leaders import Leaders
 from ._outcomes import Refused, Unavailable
 from ._polls import PollNames, Polls
+from ._resends import Resends
 from ._settings import Node
 
 log = logging.getLogger("nsquorum")
@@ -69,6 +70,7 @@ class Cluster:
     def __init__(self, nodes: list[Node], prefer_leader: bool) -> None:
         self.nodes = nodes
         self.preferred = nodes[0]
+        self.resends = Resends()
         self._leaders = Leaders(nodes) if prefer_leader else None
         # How long cancelled requests have waited in all, since the node's latest answer.
         self._waited_in_vain_s = dict.fromkeys(nodes, 0.0)
@@ -143,7 +145,8 @@ class Call:
     polls: Polls | None = None
     contact: Contact | None = None
     unknown_since: float | None = None
-    """When the first attempt began whose outcome is unknown."""
+    """When the first attempt began whose outcome is unknown, by `lease_clock`. A resend inherits it."""
+    has_unknown_attempt: bool = False
     tried_node: Node | None = None
     tried_at: float = 0
     tried_at_by_lease_clock: float = 0
@@ -228,7 +231,7 @@ class Call:
         self.tried_at_by_lease_clock = lease_clock()
         names = self.polls.names_for(request.path) if self.polls else PollNames()
         if self.unknown_since is not None:
-            request = request.as_repeat(self.tried_at - self.unknown_since)
+            request = request.as_repeat(self.tried_at_by_lease_clock - self.unknown_since)
         silence_s = request.wait_s + SILENCE_MAX_S + len(request.body) / UPLOAD_BYTES_PER_S
         headers = names.headers()
         if is_seeking:
@@ -239,6 +242,7 @@ class Call:
         except GeneratorExit:
             # A transport closes the steps when a cancellation or another exception ends its wait.
             self.cluster.note_cancellation(send, time.monotonic() - self.tried_at)
+            self._note_unknown()
             raise
         assert response is not None
         if isinstance(response, Response):
@@ -260,10 +264,14 @@ class Call:
         if self.contact:
             self.contact.note_answer()
 
+    def _note_unknown(self) -> None:
+        self.has_unknown_attempt = True
+        if self.unknown_since is None:
+            self.unknown_since = self.tried_at_by_lease_clock
+
     def _note_failure(self, node: Node, failure: Failure, names: PollNames) -> None:
         if failure.kind is Kind.UNKNOWN:
-            if self.unknown_since is None:
-                self.unknown_since = self.tried_at
+            self._note_unknown()
             if self.polls:
                 self.polls.note_unanswered(names)
         if self.contact and failure.kind is Kind.DENIED:

@@ -28,8 +28,9 @@ final class Call {
     private Node lastTried;
     private Moment lastTriedAt;
     private long roundTripNs;
-    // When the first attempt began whose outcome is unknown.
-    private long unknownSince = Time.NEVER;
+    // When the first attempt began whose outcome is unknown, or null. A resend inherits it.
+    private Moment unknownSince;
+    private boolean hasUnknownAttempt;
 
     Call(Cluster cluster, Budget budget, Caller caller, long deadline, BooleanSupplier isCancelled) {
         this.cluster = cluster;
@@ -45,7 +46,19 @@ final class Call {
     }
 
     boolean mayBeStored() {
-        return unknownSince != Time.NEVER;
+        return unknownSince != null;
+    }
+
+    boolean hasUnknownAttempt() {
+        return hasUnknownAttempt;
+    }
+
+    Moment unknownSince() {
+        return unknownSince;
+    }
+
+    void inherit(Moment unknownSince) {
+        this.unknownSince = unknownSince;
     }
 
     Node lastTried() {
@@ -112,7 +125,8 @@ final class Call {
                     case NOT_STORED, UNKNOWN -> cluster.preferred().compareAndSet(node, cluster.after(node));
                 }
                 if (failure.kind == Failure.Kind.UNKNOWN) {
-                    unknownSince = Math.min(unknownSince, lastTriedAt.monotonicMs());
+                    hasUnknownAttempt = true;
+                    unknownSince = mayBeStored() ? unknownSince : lastTriedAt;
                 }
                 if (cause == null || failure.isAnswerOfNode() || !cause.isAnswerOfNode()) {
                     cause = failure;
@@ -141,7 +155,7 @@ final class Call {
     }
 
     private Request prepare(Request request) {
-        return caller.prepare(mayBeStored() ? request.asRepeat(Time.now() - unknownSince) : request);
+        return caller.prepare(mayBeStored() ? request.asRepeat(unknownSince.ageMs()) : request);
     }
 
     private <T> T attempt(Node node, Request request, String token, Function<Response, T> read, boolean isRetry)

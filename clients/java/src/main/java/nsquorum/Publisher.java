@@ -8,6 +8,8 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.OptionalInt;
+import java.util.TreeMap;
+import java.util.function.Supplier;
 
 /** The rules of a publish. */
 final class Publisher {
@@ -17,6 +19,7 @@ final class Publisher {
     private static final int BATCH_HEADER_BYTES_MAX = 4 << 20;
     private static final SecureRandom RANDOM = new SecureRandom();
 
+    private final Resends resends = new Resends();
     private final Tracing tracing;
 
     Publisher(Tracing tracing) {
@@ -37,13 +40,22 @@ final class Publisher {
 
     private Receipt store(Call call, String topic, List<Outgoing> messages, OptionalInt batchSize)
             throws Refused, Unavailable {
+        // A resend has another trace context, so it is recognised without one.
+        Supplier<byte[]> content = () -> encodeCall(new byte[Request.CALL_ID_BYTES], messages, Map.of());
+        var earlier = resends.take(topic, content);
+        earlier.map(Resends.UnknownCall::since).ifPresent(call::inherit);
+        byte[] id = earlier.map(Resends.UnknownCall::id).orElseGet(Publisher::newId);
         Tracing.Active span = tracing.sending(topic, batchSize);
         try {
-            var request = Request.post("/publish", Map.of("topic", topic), encodeCall(messages, span.headers()));
+            var request = Request.post("/publish", Map.of("topic", topic), encodeCall(id, messages, span.headers()));
             return call.ask(request, Receipt::read);
         } catch (Refused | Unavailable error) {
             span.fail(error, error.code());
-            if (error instanceof Refused && call.mayBeStored()) {
+            boolean isForgotten = error.code().equals("CALL_FORGOTTEN");
+            if (call.mayBeStored() && !isForgotten) {
+                resends.keep(topic, content.get(), id, call.unknownSince());
+            }
+            if (error instanceof Refused && (call.hasUnknownAttempt() || isForgotten)) {
                 String detail = error.detail() + ", but an earlier attempt may have stored the message";
                 throw new Unavailable(error.code(), detail, true);
             }
@@ -54,20 +66,24 @@ final class Publisher {
         }
     }
 
-    /** Gives the call a random id, and the age 0. */
-    private static byte[] encodeCall(List<Outgoing> messages, Map<String, String> context) {
+    private static byte[] newId() {
+        byte[] id = new byte[Request.CALL_ID_BYTES];
+        RANDOM.nextBytes(id);
+        return id;
+    }
+
+    /** Gives the call the age 0. */
+    private static byte[] encodeCall(byte[] id, List<Outgoing> messages, Map<String, String> context) {
         List<byte[]> texts = new ArrayList<>();
         long bytes = Request.CALL_ID_BYTES + 2 * Integer.BYTES;
         for (Outgoing message : messages) {
-            Map<String, String> query = new HashMap<>(message.options().keys);
+            Map<String, String> query = new TreeMap<>(message.options().keys);
             withContext(message.options().headers, context, messages.size())
                     .forEach((name, value) -> query.put("header." + name, value));
             byte[] text = Request.encode(query).getBytes(StandardCharsets.UTF_8);
             texts.add(text);
             bytes += 3L * Integer.BYTES + text.length + message.body().length;
         }
-        byte[] id = new byte[Request.CALL_ID_BYTES];
-        RANDOM.nextBytes(id);
         ByteBuffer call = ByteBuffer.allocate(Math.toIntExact(bytes)).put(id).putInt(0).putInt(messages.size());
         var nextText = texts.iterator();
         for (Outgoing message : messages) {

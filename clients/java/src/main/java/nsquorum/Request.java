@@ -34,7 +34,8 @@ record Request(String path, Map<String, String> query, Map<String, String> heade
             return this;
         }
         // The clock is read in whole milliseconds, so 1 more rounds up.
-        return post(path, query, ByteBuffer.wrap(body.clone()).putInt(CALL_ID_BYTES, (int) (ageMs + 1)).array());
+        int age = (int) Math.min(ageMs + 1, Time.LONGEST.toMillis());
+        return post(path, query, ByteBuffer.wrap(body.clone()).putInt(CALL_ID_BYTES, age).array());
     }
 
     Optional<String> topic() {

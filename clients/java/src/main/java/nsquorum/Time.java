@@ -8,7 +8,7 @@ import java.util.concurrent.locks.LockSupport;
 final class Time {
     static final long NEVER = Long.MAX_VALUE;
     // The server counts milliseconds in 32 bits.
-    private static final Duration LONGEST = Duration.ofMillis(0xFFFF_FFFFL);
+    static final Duration LONGEST = Duration.ofMillis(0xFFFF_FFFFL);
     private static final long ORIGIN = System.nanoTime();
 
     private Time() {}

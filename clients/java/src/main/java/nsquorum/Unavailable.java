@@ -1,6 +1,6 @@
 package nsquorum;
 
-/** Keep the message, and send the same bytes later. */
+/** Keep the message, and publish it again with the same client and options, which stores it once. */
 public final class Unavailable extends QueueException {
     private static final long serialVersionUID = 1;
 
