@@ -87,6 +87,9 @@ func (n *node) connectTo(ctx context.Context, address string, limit time.Duratio
 		return nil, err
 	}
 	socket := &socket{TCPConn: tcp.(*net.TCPConn), ctx: ctx, silenceMax: limit}
+	// After a plain close, the system goes on sending an abandoned request, which may arrive when its id is forgotten.
+	// Only a broken socket refuses the option, and its request fails anyway.
+	_ = socket.SetLinger(0)
 	var stream net.Conn = socket
 	if n.tls != nil {
 		secure := tls.Client(socket, n.tls)

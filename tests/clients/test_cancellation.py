@@ -9,9 +9,10 @@ from collections.abc import Callable
 
 import nsquorum
 from harness.ports import Ports
+from harness.processes import PATIENCE_S
 
-from cluster import new_folder, shared_cluster
-from drivers import Driver, expect, play_by_name
+from cluster import Cluster, new_folder, shared_cluster
+from drivers import Driver, expect, play_by_name, with_each_library
 from proxy import Proxy
 
 CALLER_WAITS_S = 1
@@ -40,6 +41,19 @@ class Cancellation(unittest.TestCase):
     def expect_service(self, is_published: Callable[[], bool]) -> None:
         self.assertFalse(is_published())
         self.assertTrue(any(is_published() for _ in range(CALLERS)), "every publish went to the hanging node")
+
+    @with_each_library
+    def test_an_abandoned_connection_is_reset(self, driver: Driver, cluster: Cluster) -> None:
+        """After a plain close, the system would go on sending the request for minutes."""
+        with socket.create_server((ADDRESSES[0], 0)) as listener:
+            listener.settimeout(PATIENCE_S)
+            shop = driver.client(servers=[f"http://{ADDRESSES[0]}:{listener.getsockname()[1]}"])
+            call = shop.begin_publish("invoices", "x", timeout=3)
+            connection, _ = listener.accept()
+        with connection, connection.makefile("rb") as request:
+            connection.settimeout(PATIENCE_S)
+            expect(call.take(), outcome="unknown")
+            self.assertRaises(ConnectionResetError, request.read)
 
     def test_short_timeouts_lead_to_the_next_node(self) -> None:
         cluster = shared_cluster()

@@ -6,7 +6,7 @@ import time
 from typing import cast
 
 from ._http import Response, ResponseReader, Send
-from ._pool import is_readable
+from ._pool import RESET_ON_CLOSE, is_readable
 from ._settings import Node
 
 # Not `wait_for`, which can swallow a cancellation before Python 3.12.
@@ -42,6 +42,7 @@ class Connection(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._tcp = cast(asyncio.Transport, transport)
         self._stream = self._tcp
+        transport.get_extra_info("socket").setsockopt(*RESET_ON_CLOSE)
 
     async def start_tls(self, node: Node) -> None:
         if not node.tls:

@@ -7,7 +7,7 @@ import ssl
 import time
 
 from ._http import NoResponse, Response, ResponseReader, Send, Sleep, Steps, T
-from ._pool import Pool, is_readable
+from ._pool import RESET_ON_CLOSE, Pool, is_readable
 from ._settings import Node
 
 READ_BYTES = 64 << 10
@@ -55,6 +55,7 @@ class Connection:
         self._socket = tcp
         try:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self._socket.setsockopt(*RESET_ON_CLOSE)
             if node.tls:
                 self._socket.settimeout(time_left(deadline))
                 self._socket = node.tls.context().wrap_socket(self._socket, server_hostname=node.host)

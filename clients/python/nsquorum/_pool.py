@@ -1,6 +1,8 @@
 """Idle connections."""
 
 import select
+import socket
+import struct
 import time
 from collections import defaultdict, deque
 from typing import Generic, Protocol, TypeVar
@@ -10,6 +12,8 @@ from ._settings import Node
 CONNECTIONS_MAX = 256
 # Firewalls forget idle connections without telling either end.
 IDLE_MAX_S = 30
+# After a plain close, the system goes on sending an abandoned request, which may arrive when its id is forgotten.
+RESET_ON_CLOSE = (socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 def is_readable(descriptor: int) -> bool:

@@ -59,6 +59,8 @@ final class Connection {
 
     void connect(Node node, long timeoutMs) throws IOException {
         socket.setTcpNoDelay(true);
+        // After a plain close, the system goes on sending an abandoned request. By then its id may be forgotten.
+        socket.setSoLinger(true, 0);
         socket.setSoTimeout(limits.silenceMaxMs());
         socket.connect(new InetSocketAddress(address, node.port()), (int) Math.max(1, timeoutMs));
         if (node.tls() == null) {
