@@ -40,6 +40,12 @@ class ApplicationTest {
         Assertions.assertFalse(server.command("peek", "invoices", "billing").contains("RE-"));
     }
 
+    /** Spring rolls a transaction back only for an unchecked exception. */
+    @Test
+    void aFailedPublishIsUnchecked() {
+        Assertions.assertThrows(RuntimeException.class, () -> server.client().publish("no topic", "RE-1"));
+    }
+
     @Test
     void aStuckHandlerDoesNotKeepTheJvmAlive() throws Exception {
         server.client().publish("invoices", "RE-1");

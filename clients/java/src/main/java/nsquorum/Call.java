@@ -75,15 +75,15 @@ final class Call {
     }
 
     /** {@code read} gets a node's 200, and throws if that has the wrong form. */
-    <T> T ask(Request request, Function<Response, T> read) throws Refused, Unavailable {
+    <T> T ask(Request request, Function<Response, T> read) {
         return ask(request, read, Long.MAX_VALUE);
     }
 
-    <T> T askOnce(Request request, Function<Response, T> read) throws Refused, Unavailable {
+    <T> T askOnce(Request request, Function<Response, T> read) {
         return ask(request, read, 1);
     }
 
-    private <T> T ask(Request request, Function<Response, T> read, long attemptsMax) throws Refused, Unavailable {
+    private <T> T ask(Request request, Function<Response, T> read, long attemptsMax) {
         checkMaySend();
         cluster.seekLeader(request, deadline);
         // An interrupt or a stop may have come during a probe.
@@ -148,7 +148,7 @@ final class Call {
         }
     }
 
-    private void checkMaySend() throws Unavailable {
+    private void checkMaySend() {
         if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
             throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored());
         }
@@ -192,7 +192,7 @@ final class Call {
         }
     }
 
-    private void noteDenial(Node node, String deniedToken, Refused denial) throws Refused {
+    private void noteDenial(Node node, String deniedToken, Refused denial) {
         if (cluster.token().renew(deniedToken)) {
             denying.clear();
             return;

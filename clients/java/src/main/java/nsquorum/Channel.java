@@ -44,7 +44,7 @@ final class Channel {
     }
 
     /** Outlasts any outage, until the worker stops. */
-    List<Delivery> receive(int count, BooleanSupplier isStopping) throws Refused {
+    List<Delivery> receive(int count, BooleanSupplier isStopping) {
         var request = new Request("/receive", receiveQuery(count), Map.of(), new byte[0], pollMs);
         var call = new Call(cluster, budget, contact, Time.NEVER, isStopping);
         try {
@@ -210,7 +210,7 @@ final class Channel {
         return Call.within(timeoutMs, cluster, budget, contact);
     }
 
-    private List<ItemResult> post(Call call, JsonArray items) throws Refused, Unavailable {
+    private List<ItemResult> post(Call call, JsonArray items) {
         return call.ask(settleRequest(items), response -> readResults(response.json(), items.size()));
     }
 

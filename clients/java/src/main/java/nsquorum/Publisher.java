@@ -26,20 +26,19 @@ final class Publisher {
         this.tracing = tracing;
     }
 
-    Published publish(Call call, String topic, Outgoing message) throws Refused, Unavailable {
+    Published publish(Call call, String topic, Outgoing message) {
         Receipt receipt = store(call, topic, List.of(message), OptionalInt.empty());
         return new Published(receipt.id(), receipt.duplicates().orElse(0) == 1);
     }
 
-    PublishedBatch publishBatch(Call call, String topic, List<Outgoing> messages) throws Refused, Unavailable {
+    PublishedBatch publishBatch(Call call, String topic, List<Outgoing> messages) {
         if (messages.isEmpty()) {
             return new PublishedBatch(OptionalInt.of(0));
         }
         return new PublishedBatch(store(call, topic, messages, OptionalInt.of(messages.size())).duplicates());
     }
 
-    private Receipt store(Call call, String topic, List<Outgoing> messages, OptionalInt batchSize)
-            throws Refused, Unavailable {
+    private Receipt store(Call call, String topic, List<Outgoing> messages, OptionalInt batchSize) {
         // A resend has another trace context, so it is recognised without one.
         Supplier<byte[]> content = () -> encodeCall(new byte[Request.CALL_ID_BYTES], messages, Map.of());
         var earlier = resends.take(topic, content);

@@ -1,7 +1,7 @@
 package nsquorum;
 
-/** A request has failed. */
-public abstract sealed class QueueException extends Exception permits Refused, Unavailable {
+/** A request has failed. It is unchecked, so that Spring's {@code @Transactional} rolls back. */
+public abstract sealed class QueueException extends RuntimeException permits Refused, Unavailable {
     private static final long serialVersionUID = 1;
 
     private final String code;

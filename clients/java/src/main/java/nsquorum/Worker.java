@@ -161,7 +161,7 @@ public final class Worker {
     private void runAndLog() {
         try {
             threads.run();
-        } catch (Refused | RuntimeException error) {
+        } catch (RuntimeException error) {
             Log.error(error, "the worker of %s/%s has ended: %s", topic, channel, error.getMessage());
         }
     }

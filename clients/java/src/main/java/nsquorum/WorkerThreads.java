@@ -47,7 +47,7 @@ final class WorkerThreads {
         this.isStopping = isStopping;
     }
 
-    void run() throws Refused {
+    void run() {
         start(this::extend);
         start(this::watchHandlers);
         start(this::watchWaiting);
