@@ -1,8 +1,6 @@
 """Which address a topic's requests go to first, for a client with `prefer_leader`."""
 
 import math
-import os
-import threading
 import time
 from dataclasses import dataclass, field
 
@@ -15,11 +13,6 @@ SEARCH_PAUSE_S = 60
 # For an address that has failed, or is a forwarding node. Each request to a hanging node waits for seconds.
 SKIP_S = 60
 
-# Every request takes this lock, so a forked child must not inherit it from a thread that holds it.
-LOCK = threading.Lock()
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=LOCK.acquire, after_in_parent=LOCK.release, after_in_child=LOCK.release)
-
 
 @dataclass
 class Search:
@@ -31,7 +24,10 @@ class Search:
 
 
 class Leaders:
-    """Moves each topic from address to address, until one answers without X-NSQ-Not-Leader."""
+    """Moves each topic from address to address, until one answers without X-NSQ-Not-Leader.
+
+    It has no lock, because a signal handler may publish between any two steps. A race costs at most a detour.
+    """
 
     def __init__(self, nodes: list[Node]) -> None:
         self._nodes = nodes
@@ -39,62 +35,57 @@ class Leaders:
         self._skipped_until: dict[Node, float] = {}
 
     def node_of(self, topic: str) -> Node | None:
-        with LOCK:
-            search = self._searches.get(topic)
-            return search.node if search else None
+        search = self._searches.get(topic)
+        return search.node if search else None
 
     def note_answer(self, topic: str, node: Node, *, is_led_elsewhere: bool, is_retry: bool) -> None:
-        with LOCK:
-            search = self._search_of(topic, node)
-            if is_retry:
-                search.node = node
-            # A concurrent request has already moved the topic on.
-            if search.node is not node:
-                return
-            if not is_led_elsewhere:
-                search.not_leaders.clear()
-            elif time.monotonic() >= search.paused_until:
-                search.not_leaders.add(node)
+        search = self._search_of(topic, node)
+        if is_retry:
+            search.node = node
+        # A concurrent request has already moved the topic on.
+        if search.node is not node:
+            return
+        if not is_led_elsewhere:
+            search.not_leaders.clear()
+        elif time.monotonic() >= search.paused_until:
+            search.not_leaders.add(node)
 
     def begin_probe(self, topic: str) -> Node | None:
         """The address to try next, if the topic should move. Concurrent requests stay where they are served."""
-        with LOCK:
-            search = self._searches.get(topic)
-            if not search or search.is_probing or search.node not in search.not_leaders:
-                return None
-            untried = [node for node in self._usable_after(search.node) if node not in search.not_leaders]
-            if not untried:
-                search.not_leaders.clear()
-                search.paused_until = time.monotonic() + SEARCH_PAUSE_S
-                return None
-            search.is_probing = True
-            return untried[0]
+        search = self._searches.get(topic)
+        if not search or search.is_probing or search.node not in search.not_leaders:
+            return None
+        untried = [node for node in self._usable_after(search.node) if node not in search.not_leaders]
+        if not untried:
+            search.not_leaders.clear()
+            search.paused_until = time.monotonic() + SEARCH_PAUSE_S
+            return None
+        search.is_probing = True
+        return untried[0]
 
     def end_probe(self, topic: str, node: Node, *, is_healthy: bool) -> None:
         """A failed probe moves no topic away from the address, which may only be slow."""
-        with LOCK:
-            if not is_healthy:
-                self._skipped_until[node] = time.monotonic() + SKIP_S
-            if search := self._searches.get(topic):
-                search.is_probing = False
-                if is_healthy:
-                    search.node = node
+        if not is_healthy:
+            self._skipped_until[node] = time.monotonic() + SKIP_S
+        if search := self._searches.get(topic):
+            search.is_probing = False
+            if is_healthy:
+                search.node = node
 
     def skip(self, node: Node) -> None:
         """All topics leave the address, so that they do not each wait for a hanging node."""
-        with LOCK:
-            self._skipped_until[node] = time.monotonic() + SKIP_S
-            others = self._usable_after(node) or self._after(node)
-            for search in self._searches.values():
-                if others and search.node is node:
-                    search.node = others[0]
+        self._skipped_until[node] = time.monotonic() + SKIP_S
+        others = self._usable_after(node) or self._after(node)
+        for search in self._searches.copy().values():
+            if others and search.node is node:
+                search.node = others[0]
 
     def _search_of(self, topic: str, node: Node) -> Search:
-        if topic not in self._searches:
-            if len(self._searches) >= TOPICS_MAX:
-                self._searches.clear()
-            self._searches[topic] = Search(node)
-        return self._searches[topic]
+        if search := self._searches.get(topic):
+            return search
+        if len(self._searches) >= TOPICS_MAX:
+            self._searches.clear()
+        return self._searches.setdefault(topic, Search(node))
 
     def _after(self, node: Node) -> list[Node]:
         index = self._nodes.index(node)

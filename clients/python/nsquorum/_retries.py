@@ -4,7 +4,6 @@ import contextlib
 import logging
 import math
 import random
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -43,27 +42,27 @@ SEEKS_LEADER = {"X-NSQ-Seeks-Leader": "true"}
 
 
 class Budget:
-    """Each retry takes a token. Each success adds one, and so does time."""
+    """Each retry takes a token. Each success adds one, and so does time.
+
+    It has no lock, because a signal handler may publish between any two steps. A race miscounts a few tokens.
+    """
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
         self._tokens: float = BUDGET_MAX
         self._counted_at = time.monotonic()
 
     def add(self) -> None:
         if self._tokens < BUDGET_MAX:
-            with self._lock:
-                self._tokens += 1
+            self._tokens += 1
 
     def take(self) -> bool:
-        with self._lock:
-            now = time.monotonic()
-            self._tokens = min(BUDGET_MAX, self._tokens + (now - self._counted_at) * BUDGET_PER_S)
-            self._counted_at = now
-            if self._tokens < 1:
-                return False
-            self._tokens -= 1
-            return True
+        now = time.monotonic()
+        self._tokens = min(BUDGET_MAX, self._tokens + (now - self._counted_at) * BUDGET_PER_S)
+        self._counted_at = now
+        if self._tokens < 1:
+            return False
+        self._tokens -= 1
+        return True
 
 
 class Cluster:
