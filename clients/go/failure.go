@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -77,9 +76,7 @@ func failureOfResponse(path string, answer *response) *failure {
 	if status == http.StatusRequestEntityTooLarge && path == publishPath && !answer.isFromNode() {
 		return &failure{kind: refused, code: "BODY_TOO_BIG", detail: "a proxy has refused the size of the request"}
 	}
-	// Anything but a number gives 0, and 31 bits of seconds fit into a Duration.
-	seconds, _ := strconv.ParseUint(answer.Header.Get("Retry-After"), 10, 31)
-	retryAfter := time.Duration(seconds) * time.Second
+	retryAfter := RetryAfter(answer.Header.Get("Retry-After"))
 	var body struct{ Message, Detail string }
 	if !answer.isFromNode() || json.Unmarshal(answer.body.Bytes(), &body) != nil || body.Message == "" {
 		detail := fmt.Sprintf("status %d is not a node's answer: %.200q", status, answer.body.Bytes())

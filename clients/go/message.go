@@ -2,6 +2,10 @@ package nsquorum
 
 import (
 	"context"
+	"math"
+	"net/http"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -72,6 +76,21 @@ type Later struct {
 
 // Error returns the reason.
 func (l *Later) Error() string { return l.Reason }
+
+var secondsForm = regexp.MustCompile(`^\d+(\.\d+)?$`)
+
+// RetryAfter reads a Retry-After header for the Delay of a [Later]: seconds, or an HTTP date. Anything else gives 0.
+func RetryAfter(header string) time.Duration {
+	header = strings.TrimSpace(header)
+	var seconds float64
+	if secondsForm.MatchString(header) {
+		// Too many digits give infinity.
+		seconds, _ = strconv.ParseFloat(header, 64)
+	} else if date, err := http.ParseTime(header); err == nil {
+		seconds = math.Max(time.Until(date).Seconds(), 0)
+	}
+	return time.Duration(math.Min(seconds*1000, math.MaxUint32)) * time.Millisecond
+}
 
 // Bury is an error with which a handler makes its message a dead letter. It may be wrapped. On a channel without
 // max_attempts, the message is retried instead.

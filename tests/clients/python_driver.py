@@ -143,7 +143,7 @@ def health(name):
     return {"state": found.state, "last_error": found.last_error and str(found.last_error)}
 
 
-def obey(action, reason="", delay=None, cause=None):
+def obey(action, reason="", delay=None, cause=None, retry_after=None):
     match action:
         case "fail" if cause:
             middle = RuntimeError("middle")
@@ -155,6 +155,8 @@ def obey(action, reason="", delay=None, cause=None):
             raise nsquorum.Retry(delay, reason)
         case "later":
             raise nsquorum.Later(delay, reason)
+        case "retry after":
+            raise nsquorum.Later(retry_after)
         case "wrapped later":
             inner = builtins.ExceptionGroup("inner", [nsquorum.Later(delay, reason)])
             raise builtins.ExceptionGroup("outer", [nsquorum.Later(), inner])

@@ -3,8 +3,10 @@
 import json
 import re
 import sys
+import time
 import unittest
 from datetime import datetime
+from email.utils import formatdate
 
 from harness.processes import PATIENCE_S
 from harness.waiting import wait_for
@@ -41,6 +43,24 @@ class Working(unittest.TestCase):
         self.assertEqual(message["state"], "deferred")
         self.assertIn("the provider is away", json.dumps(message))
         self.assertEqual(len(driver.log_lines("the handler failed", topic)), 1)
+
+    @with_each_library
+    def test_later_takes_a_retry_after_as_it_comes(self, driver: Driver, cluster: Cluster) -> None:
+        def delay_s(retry_after: str | None) -> float:
+            topic = cluster.new_topic(SLOW_RETRIES)
+            cluster.publish(topic, "x")
+            proxy = Proxy(cluster, "/settle")
+            worker = driver.client(**proxy.settings("billing")).worker(topic)
+            worker.stop_after(worker.take(), action="retry after", retry_after=retry_after)
+            [item] = proxy.requests[0].items()
+            self.assertEqual([item["action"], proxy.requests[0].answer.status], ["later", 200])
+            return int(item.get("delay", "0").removesuffix("ms")) / 1000
+
+        self.assertEqual([delay_s("120"), delay_s(" 1.5 ")], [120, 1.5])
+        self.assertAlmostEqual(delay_s(formatdate(time.time() + 3600, usegmt=True)), 3600, delta=PATIENCE_S)
+        self.assertAlmostEqual(delay_s("9" * 400), 2**32 / 1000, delta=1)
+        for no_wait in (None, "nan", formatdate(0, usegmt=True)):
+            self.assertEqual(delay_s(no_wait), 0)
 
     def test_a_delay_that_the_node_cuts_is_logged_with_its_limit(self):
         cluster = Cluster(count=1, flags=["--max-req-timeout=10m"])

@@ -6,6 +6,7 @@ import re
 import ssl
 from dataclasses import dataclass
 
+from ._durations import retry_after_seconds
 from ._http import NoResponse, Request, Response
 
 # Another address would answer the same, but only for a while.
@@ -66,8 +67,7 @@ def of_response(request: Request, response: Response) -> Failure:
         return Failure(Kind.REFUSED, "URL_TOO_LONG", "the names are too long for a URL")
     if response.status == 413 and request.path == "/publish" and not is_from_node(response):
         return Failure(Kind.REFUSED, "BODY_TOO_BIG", "a proxy has refused the size of the request")
-    retry_after = response.headers.get("retry-after", "")
-    retry_after_s = float(retry_after) if retry_after.isdecimal() else 0
+    retry_after_s = retry_after_seconds(response.headers.get("retry-after", ""))
     try:
         error = json.loads(response.body)
     except ValueError:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from ._clock import lease_clock
-from ._durations import Duration, seconds
+from ._durations import Duration, retry_after_seconds, seconds
 
 
 @dataclass(eq=False)
@@ -100,9 +100,14 @@ class Retry(Postponement):
 
 
 class Later(Postponement):
-    """Raise it in a handler to put the message back for at least `delay`. That spends no attempt."""
+    """Raise it in a handler to put the message back for at least `delay`. That spends no attempt.
 
-    def __init__(self, delay: Duration | None = None, reason: str = "") -> None:
+    `delay` may be the text of a `Retry-After` header. Text that is neither seconds nor a date counts as 0.
+    """
+
+    def __init__(self, delay: Duration | str | None = None, reason: str = "") -> None:
+        if isinstance(delay, str):
+            delay = retry_after_seconds(delay)
         if isinstance(delay, timedelta):
             delay = delay.total_seconds()
         # The time until a deadline is negative once that has passed.

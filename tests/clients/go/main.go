@@ -34,6 +34,7 @@ type command struct {
 	Concurrency                          int
 	Delay, Timeout, Lease                float64
 	HandlerTimeout                       float64 `json:"handler_timeout"`
+	RetryAfter                           string  `json:"retry_after"`
 	Delivery, Action, Reason             string
 }
 

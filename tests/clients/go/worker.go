@@ -71,6 +71,8 @@ func handle(ctx context.Context, workerName string, message *nsquorum.Message) e
 		return &nsquorum.Retry{Delay: duration(verdict.Delay), Reason: verdict.Reason}
 	case "later":
 		return &nsquorum.Later{Delay: duration(verdict.Delay), Reason: verdict.Reason}
+	case "retry after":
+		return &nsquorum.Later{Delay: nsquorum.RetryAfter(verdict.RetryAfter)}
 	case "wrapped later":
 		return fmt.Errorf("book: %w", &nsquorum.Later{Delay: duration(verdict.Delay), Reason: verdict.Reason})
 	case "bury":

@@ -43,7 +43,7 @@ class Driver {
             String dedup_key, String order_key, Map<String, String> headers, Double delay, Double timeout,
             Integer concurrency, Double lease, Double handler_timeout, Boolean patient, Boolean typed_reasons,
             Boolean prefer_leader, String delivery, String action, String reason, String cause, Double cancel_after,
-            String words, List<Command> messages) {}
+            String words, String retry_after, List<Command> messages) {}
 
     private final Gson gson = new Gson().newBuilder().serializeNulls().create();
     private final PrintWriter output = new PrintWriter(System.out, true, StandardCharsets.UTF_8);
@@ -207,6 +207,7 @@ class Driver {
             case "fail" -> throw failure(verdict);
             case "retry" -> throw new Retry(duration(verdict.delay), verdict.reason);
             case "later" -> throw new Later(duration(verdict.delay), verdict.reason);
+            case "retry after" -> throw new Later(verdict.retry_after);
             case "wrapped later" ->
                     throw new ExecutionException(new CompletionException(new Later(duration(verdict.delay))));
             case "bury" -> throw new Bury(verdict.reason);

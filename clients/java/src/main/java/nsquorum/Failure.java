@@ -3,7 +3,6 @@ package nsquorum;
 import com.google.gson.JsonObject;
 import java.security.cert.CertificateException;
 import java.util.Set;
-import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 import javax.net.ssl.SSLException;
 
@@ -101,7 +100,6 @@ final class Failure extends Exception {
     }
 
     private static long retryAfterMs(Response response) {
-        String seconds = response.headers().getOrDefault("retry-after", "");
-        return seconds.matches("\\d{1,9}") ? TimeUnit.SECONDS.toMillis(Long.parseLong(seconds)) : 0;
+        return Time.retryAfterMs(response.headers().get("retry-after"));
     }
 }

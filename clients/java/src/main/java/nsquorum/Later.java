@@ -20,4 +20,14 @@ public final class Later extends RuntimeException {
         // The time until a deadline is negative once that has passed.
         delayMs = delay.isNegative() ? 0 : Time.milliseconds("delay", delay);
     }
+
+    /** Takes the text of a {@code Retry-After} header: seconds, or an HTTP date. Null or other text counts as 0. */
+    public Later(String retryAfter) {
+        this(retryAfter, "");
+    }
+
+    /** Takes a {@code Retry-After} header as {@link #Later(String)} does, and operators see the reason. */
+    public Later(String retryAfter, String reason) {
+        this(Duration.ofMillis(Time.retryAfterMs(retryAfter)), reason);
+    }
 }

@@ -1,6 +1,9 @@
 package nsquorum;
 
 import java.time.Duration;
+import java.time.Instant;
+import java.time.format.DateTimeFormatter;
+import java.time.format.DateTimeParseException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
@@ -24,6 +27,20 @@ final class Time {
             throw new IllegalArgumentException(name + " must be from 0 to " + LONGEST + ", not " + duration);
         }
         return duration.plusNanos(999_999).toMillis();
+    }
+
+    /** Reads seconds or an HTTP date. Anything else gives 0, and so does null. */
+    static long retryAfterMs(String header) {
+        String text = header == null ? "" : header.strip();
+        if (text.matches("\\d+(\\.\\d+)?")) {
+            return Math.min(Math.round(Double.parseDouble(text) * 1000), LONGEST.toMillis());
+        }
+        try {
+            long dateMs = DateTimeFormatter.RFC_1123_DATE_TIME.parse(text, Instant::from).toEpochMilli();
+            return Math.min(Math.max(dateMs - System.currentTimeMillis(), 0), LONGEST.toMillis());
+        } catch (DateTimeParseException noDate) {
+            return 0;
+        }
     }
 
     /** Can end early. An interrupt stays set. */
