@@ -8,7 +8,7 @@ use nsquorum_api::{
     Change, ChangeOptions, Error, ErrorCode, Message, Operation, REPLICAS_MAX, Read, Route, TopicChange,
 };
 use nsquorum_http::{
-    AuditEntry, HttpError, Query, Recording, Reply, Request, Response, is_from_nsqadmin, is_tombstone, names_in,
+    AuditEntry, HttpError, PossibleTombstone, Query, Recording, Reply, Request, Response, is_from_nsqadmin, names_in,
 };
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -136,7 +136,7 @@ impl Admin {
         let options = ChangeOptions {
             from_nsq_route,
             nsqadmin_nodes: u32::from(from_nsq_route && is_from_nsqadmin(request)),
-            is_tombstone: is_tombstone(request),
+            may_be_tombstone: request.extensions().get::<PossibleTombstone>().is_some(),
             ..ChangeOptions::default()
         };
         let reply = match (

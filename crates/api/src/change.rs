@@ -175,8 +175,8 @@ pub struct ChangeOptions {
     pub from_nsq_route: bool,
     /// 0 unless nsqadmin has sent it. Then it sends the same to at least so many nodes.
     pub nsqadmin_nodes: u32,
-    /// It comes from nsqadmin's Tombstone, and must delete nothing. Only the asked node knows that.
-    pub is_tombstone: bool,
+    /// It may come from nsqadmin's Tombstone, and must delete nothing. Only the asked node knows that.
+    pub may_be_tombstone: bool,
     /// Of all requests with this id at most one takes effect.
     pub request: Option<u64>,
 }
@@ -478,7 +478,7 @@ impl ChangeOptions {
         as_of: None,
         from_nsq_route: true,
         nsqadmin_nodes: 0,
-        is_tombstone: false,
+        may_be_tombstone: false,
         request: None,
     };
 

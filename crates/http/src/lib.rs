@@ -43,7 +43,7 @@ pub use client::{ExchangeError, SMALL_ANSWER_BYTES_MAX, ServerAnswer, exchange};
 pub use disconnects::log_disconnect;
 pub use gate::Gate;
 pub use handshake::{RenewableAcceptor, log_failed_handshake};
-pub use nsqadmin::{is_from_nsqadmin, is_tombstone};
+pub use nsqadmin::{PossibleTombstone, is_from_nsqadmin};
 pub use nsquorum_api::Effect;
 pub use nsquorum_protocol::{InvalidQuery, Query};
 pub use places::{ClientMachine, Place};

@@ -20,7 +20,6 @@ use crate::body::drain;
 use crate::disconnects::{ClientFault, log_disconnect};
 use crate::expectations::{answered_by_go, still_waits};
 use crate::handshake::{RenewableAcceptor, log_failed_handshake};
-use crate::nsqadmin::TombstoneWatch;
 use crate::remote::Connection;
 use crate::requests::{BUFFER_BYTES_MAX, Requests};
 use crate::stop::StopSource;
@@ -135,7 +134,6 @@ async fn serve_connection<S: Service>(
     let client = Arc::new(stream.client());
     let requests = Requests::new(stream, Arc::clone(&place), service.extra_header());
     let hangup = &Arc::clone(&requests.hangup);
-    let tombstones = &TombstoneWatch::default();
     let service = service_fn(move |request| {
         let (service, client, place) = (Arc::clone(&service), Arc::clone(&client), Arc::clone(&place));
         async move {
@@ -151,7 +149,6 @@ async fn serve_connection<S: Service>(
                 return Ok::<_, Infallible>(answer);
             }
             place.set_idle(false);
-            tombstones.follow(&mut request);
             request.extensions_mut().insert(place.client());
             request.extensions_mut().insert(Arc::clone(hangup));
             let mut response = answer(&*service, &mut request).await;

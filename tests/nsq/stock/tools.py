@@ -418,7 +418,7 @@ def tombstone(run, admin, by_lookup):
     with Traffic(cluster, topic) as traffic:
         for node in cluster.every("http"):
             traffic.until_more()
-            admin.click("DELETE", f"/nodes/{node}", {"topic": topic})
+            admin.click("DELETE", f"/nodes/{node}", {"topic": topic}, warns=not by_lookup)
             if not by_lookup:
                 continue  # only a lookup service can hide a node
             for address in cluster.every("lookup_http"):

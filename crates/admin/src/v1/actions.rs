@@ -132,7 +132,7 @@ fn options_of(action: &Action, change: &Change, request: &Request) -> Result<Cha
             .transpose()?,
         from_nsq_route: false,
         nsqadmin_nodes: 0,
-        is_tombstone: false,
+        may_be_tombstone: false,
         request: request.filter(|text| !text.is_empty()).map(id),
     })
 }

@@ -40,9 +40,14 @@ impl Broker {
             .cluster()
             .tombstoned_nodes(topic)
             .contains_key(&cluster.identity().node);
-        if options.is_tombstone || (options.from_nsq_route && is_tombstoned) {
+        if options.from_nsq_route && is_tombstoned {
             // The messages belong to all nodes, and consumers get them from the others meanwhile.
             return Ok(skipped(topic, "tombstoned"));
+        }
+        if options.may_be_tombstone {
+            let why =
+                "a Tombstone would delete the topic on all nodes, so it is refused; if you chose Delete, try again";
+            return Err(ErrorCode::InvalidRequest.because(why));
         }
         let group = match self.cluster().group_of(topic) {
             Some(group) => group,

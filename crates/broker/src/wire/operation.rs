@@ -276,7 +276,7 @@ pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, Wire
         as_of: wire.as_of.map(bound_from_wire),
         from_nsq_route: wire.from_nsqadmin || wire.nsqadmin_nodes > 0,
         nsqadmin_nodes: wire.nsqadmin_nodes.max(wire.from_nsqadmin.into()),
-        is_tombstone: false,
+        may_be_tombstone: false,
         request: wire.request,
     };
     Ok(Operation::Change(change, options))

@@ -19,6 +19,7 @@ mod routes;
 mod stats;
 mod stats_json;
 mod stats_text;
+mod tombstones;
 mod topic_metrics;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -42,6 +43,7 @@ use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
 use tokio::sync::Semaphore;
 
+use self::tombstones::TombstoneWatch;
 use crate::config::FrontendConfig;
 use crate::metrics::FrontendMetrics;
 use crate::registry::ConnectionRegistry;
@@ -69,6 +71,7 @@ pub struct HttpFrontend {
     reports: Semaphore,
     backups: Option<Backups>,
     admin: Admin,
+    tombstones: TombstoneWatch,
     has_console: bool,
 }
 
@@ -115,6 +118,7 @@ impl HttpFrontend {
             reports: Semaphore::new(REPORTS_MAX),
             backups: parts.backups,
             has_console: parts.has_console,
+            tombstones: TombstoneWatch::default(),
         };
         frontend.tell_monitor();
         frontend
@@ -334,6 +338,7 @@ impl Service for HttpFrontend {
         }
         let (endpoint, parameter) = match ROUTER.resolve(request.method(), request.uri().path()) {
             Resolution::Endpoint(Routed::Change(route)) => {
+                self.tombstones.mark(request, self.broker.environment().clock.now());
                 return self
                     .admin
                     .change_by(route, request)
@@ -365,6 +370,8 @@ impl Service for HttpFrontend {
         let changes_setting = endpoint == Endpoint::Setting(SettingAction::Change);
         let previous = changes_setting.then(|| self.setting_value(&parameter));
         let answer = self.answer(endpoint, &parameter, request).await;
+        self.tombstones
+            .note_answer(request, self.broker.environment().clock.now());
         let effect = match (&answer, previous) {
             (Ok(_), Some(previous)) => Some(Effect {
                 previous,

@@ -279,8 +279,8 @@ pub enum Event {
         /// The numbers; at least one range. Those that are not [unclaimed](crate::Unclaimed) stay as they are.
         ranges: Vec<SeqRange>,
     },
-    /// Duplicates of these messages were dropped, while a consumer may have had them.
-    Republished {
+    /// Duplicates of these messages were dropped, while a consumer may have had them from an earlier leader.
+    DuplicatesDropped {
         /// The numbers; at least one range.
         ranges: Vec<SeqRange>,
     },
@@ -404,7 +404,7 @@ mod kind {
     pub(super) const CALL: u8 = 43;
     pub(super) const FORGET_CALLS: u8 = 44;
     pub(super) const DROP_UNCLAIMED: u8 = 45;
-    pub(super) const REPUBLISHED: u8 = 46;
+    pub(super) const DUPLICATES_DROPPED: u8 = 46;
 }
 
 impl Event {
@@ -417,7 +417,7 @@ impl Event {
                 cause: RequeueCause::Later,
                 ..
             } => LEVEL_17,
-            Self::ForgetCalls { .. } | Self::DropUnclaimed { .. } | Self::Republished { .. } => LEVEL_18,
+            Self::ForgetCalls { .. } | Self::DropUnclaimed { .. } | Self::DuplicatesDropped { .. } => LEVEL_18,
             Self::ReleaseKey { force: true, .. } => LEVEL_13,
             Self::ReleaseKey { .. } => LEVEL_11,
             Self::SetUp(set_up) => {
@@ -520,7 +520,7 @@ impl Event {
             Self::Call(_) => kind::CALL,
             Self::ForgetCalls { .. } => kind::FORGET_CALLS,
             Self::DropUnclaimed { .. } => kind::DROP_UNCLAIMED,
-            Self::Republished { .. } => kind::REPUBLISHED,
+            Self::DuplicatesDropped { .. } => kind::DUPLICATES_DROPPED,
         }
     }
 
@@ -538,7 +538,7 @@ impl Event {
             | Self::Sweep { .. }
             | Self::ForgetCalls { .. }
             | Self::Release { .. } => 8,
-            Self::DropUnclaimed { ranges } | Self::Republished { ranges } => ranges.len() * RANGE_BYTES,
+            Self::DropUnclaimed { ranges } | Self::DuplicatesDropped { ranges } => ranges.len() * RANGE_BYTES,
             Self::Drop { ranges, .. } => 9 + ranges.len() * RANGE_BYTES,
             Self::KeyFault { .. } => 9,
             Self::Call(_) => StoredCall::ENCODED_BYTES,
@@ -658,7 +658,7 @@ impl Event {
             Self::Sweep { ended: number }
             | Self::ForgetGivenUp { below: number }
             | Self::ForgetCalls { count: number } => out.put_u64_le(*number),
-            Self::DropUnclaimed { ranges } | Self::Republished { ranges } => write_ranges(ranges, out),
+            Self::DropUnclaimed { ranges } | Self::DuplicatesDropped { ranges } => write_ranges(ranges, out),
             Self::Resent { range } => write_ranges(&[*range], out),
             Self::ForChannel { range, name } => {
                 write_ranges(&[*range], out);
@@ -850,7 +850,7 @@ fn read_ending(kind: u8, content: &mut Reader<'_>) -> Result<Event, FormatError>
         kind::DROP_UNCLAIMED => Event::DropUnclaimed {
             ranges: read_ranges(content)?,
         },
-        kind::REPUBLISHED => Event::Republished {
+        kind::DUPLICATES_DROPPED => Event::DuplicatesDropped {
             ranges: read_ranges(content)?,
         },
         kind::FORGET_CALLS => Event::ForgetCalls {

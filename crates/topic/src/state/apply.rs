@@ -360,7 +360,7 @@ impl TopicState {
             Event::Call(call) => self.calls.record(call, step.time, step.has_level_18()),
             Event::ForgetCalls { count } => self.calls.forget_oldest(count.min(self.calls.old_count(step.time))),
             Event::DropUnclaimed { ranges } => self.queue.unclaimed.remove(&ranges),
-            Event::Republished { ranges } => self.queue.note_duplicates(&ranges, self.last_led_term()),
+            Event::DuplicatesDropped { ranges } => self.queue.note_duplicates(&ranges, self.last_led_term()),
             Event::Request(_) => step.version = step.version.max(VERSION_REQUESTS),
             Event::Withdraw { channel, ranges } => self.queue.withdraw(channel, &ranges, step),
             Event::NoteFailure { channel, seq, reason } => self.queue.note_failure(channel, seq, reason, step),

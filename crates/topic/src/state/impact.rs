@@ -101,7 +101,7 @@ impl TopicState {
             | Event::Call(_)
             | Event::ForgetCalls { .. }
             | Event::DropUnclaimed { .. }
-            | Event::Republished { .. }
+            | Event::DuplicatesDropped { .. }
             | Event::BeginRun { .. }
             | Event::Copies(_)
             | Event::Resent { .. }

@@ -167,7 +167,7 @@ impl Changes {
                 dry_run,
                 from_nsq_route,
                 nsqadmin_nodes: u32::from(from_nsq_route && dice.percent(50)),
-                is_tombstone: false,
+                may_be_tombstone: false,
                 as_of: None,
                 request: Some(dice.next()),
             },

@@ -6,8 +6,8 @@ use std::time::Duration;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 
-/// Between the requests of one click. nsqadmin may wait 2 s for a node that does not answer.
-const GAP_MAX: Duration = Duration::from_millis(2500);
+/// Between the requests of one click. nsqadmin waits 5 s for a node that hangs.
+const GAP_MAX: Duration = Duration::from_secs(6);
 
 /// Where and when nsqadmin has last asked to delete a topic.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ mod tests {
         let mut requests = DeletionRequests::default();
         let mut add = |node, second| requests.add(NodeId::new(node), Monotonic::START + Duration::from_secs(second));
         assert_eq!(
-            [add(1, 0), add(2, 3), add(2, 4), add(3, 6)],
+            [add(1, 0), add(2, 7), add(2, 8), add(3, 13)],
             [false, false, false, true]
         );
     }

@@ -103,6 +103,13 @@ impl Consumers {
     ) {
         self.remove_consumers(node, dispatcher);
         for (_, served) in dispatcher.channels_mut().iter_mut() {
+            for (seq, held) in served
+                .in_flight
+                .iter()
+                .filter(|(_, held)| held.consumer.node == Some(node))
+            {
+                served.lost_holders.add(*seq, held.machine, shared.topic.state.time());
+            }
             let count = served.take_back(|_, held| held.consumer.node == Some(node));
             count_redeliveries(cause, count);
         }
@@ -230,6 +237,7 @@ fn reclaim(
             node,
             subscription: *subscription,
         };
+        void_fin_after_duplicate(node, token, dispatcher, &shared.topic.state);
         let is_possible = counts(token) && !is_outdated(&shared.topic.state, token);
         if is_possible {
             end_superseded_delivery(token, dispatcher, shared, now);
@@ -241,7 +249,16 @@ fn reclaim(
                 true
             }
             Some(_) => false,
-            None => is_possible && put_in_flight(dispatcher, &shared.topic.state, consumer, token, is_current(token)),
+            None => {
+                is_possible
+                    && put_in_flight(
+                        dispatcher.channels_mut(),
+                        &shared.topic.state,
+                        consumer,
+                        token,
+                        is_current(token),
+                    )
+            }
         };
         if is_claimed {
             confirmed.insert((token.channel, token.seq));
@@ -258,13 +275,42 @@ fn reclaim(
                 node,
                 subscription: SubscriptionId(0),
             };
+            void_fin_after_duplicate(node, token, dispatcher, &shared.topic.state);
             if event.outcome.is_final() || counts(token) && !is_requeued(&shared.topic.state, token) {
-                put_in_flight(dispatcher, &shared.topic.state, consumer, token, is_current(token));
+                put_in_flight(
+                    dispatcher.channels_mut(),
+                    &shared.topic.state,
+                    consumer,
+                    token,
+                    is_current(token),
+                );
             }
         }
         lease_event(event, dispatcher, shared, now);
     }
     return_unconfirmed(node, &confirmed, dispatcher);
+}
+
+/// A duplicate waits only for deliveries that its leader knows: its own, and those that are claimed in time.
+fn void_fin_after_duplicate(
+    node: Option<NodeId>,
+    token: &DeliveryToken,
+    dispatcher: &mut Dispatcher,
+    state: &TopicState,
+) {
+    let is_late = node.is_some() && !dispatcher.awaits_claims();
+    let Some(served) = dispatcher.channels_mut().get_mut(token.channel) else {
+        return;
+    };
+    let is_known = served.in_flight.get(&token.seq).is_some_and(|held| held.is(token));
+    let unknown_below = if is_late {
+        state.last_led_term()
+    } else {
+        served.last_dropping_term
+    };
+    if !is_known && token.term < unknown_below && state.queue.dropped_duplicates.originals().contains(token.seq) {
+        served.lost_holders.void_next_fin(token.seq, node);
+    }
 }
 
 /// Of two deliveries of a message the later one counts. The earlier one may be a lease whose end was never stored, or
@@ -355,16 +401,13 @@ fn is_outdated(state: &TopicState, token: &DeliveryToken) -> bool {
 /// Puts an earlier leader's delivery in flight, unless this leader has delivered the message itself. It `is_current`
 /// if no leader can have delivered the message since.
 fn put_in_flight(
-    dispatcher: &mut Dispatcher,
+    channels: &mut Channels,
     state: &TopicState,
     consumer: ConsumerId,
     token: &DeliveryToken,
     is_current: bool,
 ) -> bool {
-    // A duplicate waits only for deliveries that its leader knows: its own, and those that are claimed in time.
-    let is_late = consumer.node.is_some() && !dispatcher.awaits_claims();
-    let served = dispatcher.channels_mut().get_mut(token.channel);
-    let (Some(served), Some(channel)) = (served, state.channel(token.channel)) else {
+    let (Some(served), Some(channel)) = (channels.get_mut(token.channel), state.channel(token.channel)) else {
         return false;
     };
     if state.queue.predates_revival(token.channel, token.seq, token.attempts) {
@@ -381,10 +424,6 @@ fn put_in_flight(
         let attempts_before = logged.map_or(0, |logged| logged.attempts.get());
         held.attempts = Attempts::new(attempts_before.saturating_add(1));
         held.is_doubtful = true;
-    }
-    let may_be_unknown = is_late || token.term < served.republished.inherited_term;
-    if may_be_unknown && served.republished.contains(token.seq) {
-        served.republished.doubt(token.seq, consumer);
     }
     served.hold(token.seq, held, state)
 }

@@ -3,7 +3,7 @@
 //! A finish is late if its own delivery has ended. On an ordered channel a late finish takes effect when no lease holds
 //! the message, and is lost while an NSQ client holds it. So it never frees a key under the message's next holder.
 
-use nsquorum_topic::{CLIENTS_ATTEMPTS_MAX, Channel, DropCause, Seq};
+use nsquorum_topic::{CLIENTS_ATTEMPTS_MAX, Channel, DropCause, Seq, TopicState};
 
 use crate::consuming::leases::{LeaseEvent, LeaseOutcome};
 use crate::topic_leader::delivery::ServedChannel;
@@ -19,14 +19,21 @@ pub(super) enum FinishVerdict {
 }
 
 /// Decides on the finish of an unfinished message. Its delivery must not have been released yet.
-pub(super) fn decide_finish(event: &LeaseEvent, served: &ServedChannel, channel: &Channel) -> FinishVerdict {
+pub(super) fn decide_finish(
+    event: &LeaseEvent,
+    served: &ServedChannel,
+    channel: &Channel,
+    state: &TopicState,
+) -> FinishVerdict {
     let holder = served.in_flight.get(&event.token.seq);
     let is_from_consumer = matches!(
         event.outcome,
         LeaseOutcome::Finished | LeaseOutcome::HANDLED | LeaseOutcome::GIVEN_UP
     );
     let is_late = is_from_consumer && !holder.is_some_and(|holder| holder.is(&event.token));
-    if is_late && served.republished.contains(event.token.seq) {
+    // Its consumer may have retried by a duplicate, which no leader has held back for this delivery.
+    let is_of_earlier_leader = event.token.term < state.last_led_term();
+    if is_late && is_of_earlier_leader && state.queue.dropped_duplicates.originals().contains(event.token.seq) {
         return FinishVerdict::Lost;
     }
     if !is_late || !channel.rules().is_ordered {

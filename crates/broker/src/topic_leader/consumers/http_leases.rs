@@ -233,7 +233,7 @@ fn take_step(
                 token: leased,
                 outcome: LeaseOutcome::HANDLED,
             };
-            if is_unfinished && decide_finish(&event, served, channel) == FinishVerdict::Lost {
+            if is_unfinished && decide_finish(&event, served, channel, state) == FinishVerdict::Lost {
                 return None;
             }
             if !served.in_flight.contains_key(&seq) {

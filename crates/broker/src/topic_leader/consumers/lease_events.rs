@@ -11,7 +11,7 @@ use nsquorum_topic::{
 use super::finishing::{FinishVerdict, decide_finish, drop_cause};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::statistics::latency::LatencyWindow;
-use crate::topic_leader::delivery::{ConsumerId, Dispatcher, ServedChannel};
+use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::pipeline::{EventsMark, FinishKind, Mark};
 use crate::topic_leader::shared::Shared;
 use crate::topic_shared::topic_context::TopicContext;
@@ -48,9 +48,14 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     if held.is_some_and(|held| held.is_doubtful) && !event.outcome.is_final() {
         event.outcome = LeaseOutcome::Returned;
     }
-    let connection = held.filter(|held| held.is(&token) && !held.is_http());
-    if let Some(connection) = connection.map(|held| held.consumer) {
-        event.outcome = outcome_beside_duplicates(&event, connection, served);
+    if let Some(held) = held.filter(|held| held.is(&token)) {
+        if event.outcome == LeaseOutcome::TimedOut {
+            served.lost_holders.add(token.seq, held.machine, clock);
+        }
+        let is_fin = matches!(event.outcome, LeaseOutcome::Finished | LeaseOutcome::HANDLED);
+        if is_fin && !held.is_http() && served.lost_holders.take_void_fin(token.seq, held.consumer.node) {
+            event.outcome = LeaseOutcome::Returned;
+        }
     }
     let holder = match event.outcome {
         LeaseOutcome::Finished | LeaseOutcome::Dropped(_) | LeaseOutcome::Returned => Box::default(),
@@ -62,7 +67,7 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         .state
         .channel(token.channel)
         .filter(|channel| event.outcome.is_final() && !channel.is_finished(token.seq))
-        .map(|channel| (channel, decide_finish(&event, served, channel)));
+        .map(|channel| (channel, decide_finish(&event, served, channel, &topic.state)));
     let released = served.release(&token, event.outcome);
     // A FIN can count although its delivery has ended; everything else only from the holder.
     let counts_late = event.outcome.is_final()
@@ -112,19 +117,6 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     if is_logged && !is_recorded {
         end_logged_lease(&token, shared);
     }
-}
-
-/// What an event of the connection that holds a message amounts to, given the duplicates of that message.
-fn outcome_beside_duplicates(event: &LeaseEvent, connection: ConsumerId, served: &mut ServedChannel) -> LeaseOutcome {
-    let seq = event.token.seq;
-    match event.outcome {
-        LeaseOutcome::TimedOut => served.republished.doubt(seq, connection),
-        LeaseOutcome::Finished | LeaseOutcome::HANDLED if served.republished.cancels_fin(seq, connection) => {
-            return LeaseOutcome::Requeued { delay_ms: 0 };
-        }
-        _ => {}
-    }
-    event.outcome
 }
 
 /// How long a message waits that comes back. Its consumer has asked for `delay_ms`.

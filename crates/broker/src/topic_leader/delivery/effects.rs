@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Accepted, ChannelIncarnation, Decision, Effect, Seq, SeqSet, TopicState};
+use nsquorum_topic::{Accepted, ChannelIncarnation, Decision, Effect, SeqSet, TopicState};
 
 use super::Dispatcher;
 use crate::topic_leader::shared::Shared;
@@ -13,17 +13,6 @@ impl Dispatcher {
     pub(in crate::topic_leader) fn skip_on_others(&mut self, only: &ChannelName, state: &TopicState) {
         for (_, served) in self.channels.iter_mut().filter(|(_, served)| served.name != *only) {
             served.queue.raise_horizon(state.next_seq());
-        }
-    }
-
-    /// Duplicates of these messages were dropped.
-    pub(in crate::topic_leader) fn note_republished(&mut self, originals: &[Seq], state: &TopicState) {
-        for seq in originals {
-            for (id, served) in self.channels.iter_mut() {
-                if let Some(channel) = state.channel(id) {
-                    served.note_republished(*seq, channel);
-                }
-            }
         }
     }
 
@@ -126,7 +115,7 @@ impl Dispatcher {
                 let served = self.channels.get_mut(*channel)?;
                 served.queue.finished(ranges, state, &self.deferrals);
                 if let Some(channel) = state.channel(*channel) {
-                    served.republished.finished(ranges, channel);
+                    served.lost_holders.finished(ranges, channel);
                 }
                 Some(*channel)
             }

@@ -61,7 +61,7 @@ impl Publishing {
     pub(in crate::topic_leader) fn lookup_done(
         &mut self,
         looked_up: Result<Vec<PublishKeys>, StorageError>,
-        dispatcher: &mut Dispatcher,
+        dispatcher: &Dispatcher,
         shared: &mut Shared<'_>,
     ) -> ControlFlow<LeadershipEnd> {
         if !self.deduplication.end() {
@@ -93,13 +93,12 @@ impl Publishing {
             now: state.wall_time_at(clock),
             room_bytes: state.settings().max_bytes().map_or(u64::MAX, room),
         };
-        let decide = |looked_up| self.deduplication.decide(looked_up, shared.pipeline, &mut known);
-        let decided = looked_up.into_iter().try_for_each(decide);
-        dispatcher.note_republished(&std::mem::take(&mut self.deduplication.originals), state);
-        match decided {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(error) => self.cannot_look_up(&error, shared),
+        for looked_up in looked_up {
+            if let Err(error) = self.deduplication.decide(looked_up, shared.pipeline, &mut known) {
+                return self.cannot_look_up(&error, shared);
+            }
         }
+        ControlFlow::Continue(())
     }
 
     /// Refuses the first publish that waits, unless another replica takes over. The next lookup goes on behind it.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use nsquorum_ids::FeatureLevel;
 use nsquorum_keys::KeyRule;
 use nsquorum_protocol::Call;
-use nsquorum_topic::{Event, Seq, SeqRange, StoredCall};
+use nsquorum_topic::{Event, Seq, StoredCall};
 
 use super::verdict_draft::PublishInputs;
 use crate::limits::shared_budget::{BudgetShare, SharedBudget};
@@ -69,24 +69,27 @@ impl AdmittedCalls {
         self.is_full = count >= free.saturating_mul(SHARE_PER_FREE);
     }
 
-    /// The numbers of a call that was stored before. Where it had duplicates, the last ones are of later messages.
-    pub(super) fn numbers_of(&self, call: Call, publish: &Publish, known: &PublishInputs<'_>) -> Option<SeqRange> {
+    /// The first message of a call that was stored before.
+    pub(super) fn first_of(&self, call: Call, known: &PublishInputs<'_>) -> Option<Seq> {
         let first_of = |id: u128| self.firsts.get(&id).copied().or(known.state.calls().first_of(id));
         // A try from before feature level 18 is known by its `id`.
-        let first = call.request_id.and_then(first_of).or_else(|| first_of(call.id))?;
-        let numbers = SeqRange::until(first, first.plus(publish.messages.len() as u64))?;
-        // An operator releases a key so that its message can be published again. The dedup keys then decide.
-        (known.state.queue.released().count_in(numbers) == 0).then_some(numbers)
+        call.request_id.and_then(first_of).or_else(|| first_of(call.id))
     }
 
-    /// The verdict on a call that was stored before, under these numbers.
-    pub(super) fn verdict_on_repeat(&self, call: Call, numbers: SeqRange, known: &PublishInputs<'_>) -> Verdict {
+    /// The verdict on such a call.
+    pub(super) fn verdict_on_repeat(
+        &self,
+        call: Call,
+        first: Seq,
+        publish: &Publish,
+        known: &PublishInputs<'_>,
+    ) -> Verdict {
         let receipt = Receipt::Checked {
-            id: known.id(numbers.first()),
-            duplicates: u32::try_from(numbers.count()).unwrap_or(u32::MAX),
+            id: known.id(first),
+            duplicates: u32::try_from(publish.messages.len()).unwrap_or(u32::MAX),
         };
         Verdict {
-            events: vec![self.event(stored_id(call), numbers.first(), true)],
+            events: vec![self.event(stored_id(call), first, true)],
             ..Verdict::only(Ok(receipt))
         }
     }

@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use nsquorum_ids::FeatureLevel;
 use nsquorum_ids::LogIndex;
-use nsquorum_protocol::Call;
-use nsquorum_topic::{Event, Seq, SeqRange, SeqSet, SessionVerdict, TopicState};
+use nsquorum_topic::{Event, Seq, SeqSet, SessionVerdict, TopicState};
 
 use super::admitted_calls::{AdmittedCalls, call_of, is_remembered};
 use super::admitted_keys::AdmittedKeys;
@@ -70,8 +69,6 @@ pub(super) struct Deduplication {
     job: Job,
     last_batch: LastBatch,
     pub(super) log_seen: LogSeen,
-    /// The stored messages whose duplicates the last verdicts have dropped. The channels have yet to be told.
-    pub(super) originals: Vec<Seq>,
     pub(in crate::topic_leader) observations: Observations,
 }
 
@@ -193,9 +190,17 @@ impl Deduplication {
     ) -> Result<Verdict, Arc<ReadError>> {
         let call = call_of(publish, known);
         if let Some(call) = call
-            && let Some(numbers) = self.calls.numbers_of(call, publish, known)
+            && let Some(first) = self.calls.first_of(call, known)
+            && !is_released(first, &looked_up, known)
         {
-            return Ok(self.verdict_on_repeat(call, numbers, publish, known));
+            let mut verdict = self.calls.verdict_on_repeat(call, first, publish, known);
+            // A consumer that retries by publishing can repeat an `Idempotency-Key`, but not a library's random id.
+            if publish.given.call.is_some_and(|call| call.request_id.is_some()) {
+                let originals = originals_of_repeat(first, publish, &looked_up);
+                verdict.held = held_on_machine(&originals, publish, known);
+                verdict.events.extend(event_of_dropped(&originals, known));
+            }
+            return Ok(verdict);
         }
         let mut draft = VerdictDraft::new(known, &self.admitted, begin, self.observations, publish.given.machine);
         let result = match publish.forwarded() {
@@ -223,69 +228,71 @@ impl Deduplication {
         self.observations = changes.observations;
         known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
         self.admitted.add(changes.holders);
-        self.note_dropped(changes.originals, &mut verdict, known);
+        verdict.events.extend(event_of_dropped(&changes.originals, known));
         Ok(verdict)
-    }
-
-    /// A consumer that retries by publishing can write the same `Idempotency-Key`, but not a library's random id.
-    fn verdict_on_repeat(
-        &mut self,
-        call: Call,
-        numbers: SeqRange,
-        publish: &Publish,
-        known: &PublishInputs<'_>,
-    ) -> Verdict {
-        let mut verdict = self.calls.verdict_on_repeat(call, numbers, known);
-        let machine = publish.given.machine;
-        if publish.given.idempotency_key.is_some() {
-            let originals = Vec::from_iter((0..numbers.count()).map(|count| numbers.first().plus(count)));
-            let held = originals
-                .iter()
-                .filter(|seq| machine.is_some() && known.is_held(**seq, machine));
-            verdict.held.extend(held);
-            self.note_dropped(originals, &mut verdict, known);
-        }
-        verdict
-    }
-
-    fn note_dropped(&mut self, originals: Vec<Seq>, verdict: &mut Verdict, known: &PublishInputs<'_>) {
-        verdict.events.extend(republished_event(&originals, known));
-        self.originals.extend(originals);
     }
 }
 
-/// Tells later leaders of the dropped duplicates whose originals a consumer may have had.
-fn republished_event(originals: &[Seq], known: &PublishInputs<'_>) -> Option<Event> {
-    if known.feature_level < FeatureLevel::CURRENT {
-        return None;
+/// The messages that the index has under the keys of a publish.
+fn indexed(looked_up: &PublishKeys) -> Vec<Seq> {
+    let rows = index_answers(looked_up).filter_map(|answer| answer.row);
+    rows.map(|row| Seq::new(row.seq)).collect()
+}
+
+fn are_all_keyed(looked_up: &PublishKeys) -> bool {
+    let mut messages = looked_up.iter();
+    !looked_up.is_empty() && messages.all(|message| message.as_ref().is_ok_and(|keys| keys.first.is_some()))
+}
+
+/// Whether an operator has released a key of a repeated call, so that its message can be published again. The keys then
+/// decide, unless a message without one would be stored twice by that.
+fn is_released(first: Seq, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> bool {
+    let released = known.state.queue.released();
+    let mut originals = indexed(looked_up).into_iter().chain([first]);
+    are_all_keyed(looked_up) && originals.any(|seq| released.contains(seq))
+}
+
+/// The messages of a call that was stored before. Those without a key follow its first.
+fn originals_of_repeat(first: Seq, publish: &Publish, looked_up: &PublishKeys) -> Vec<Seq> {
+    let mut originals = indexed(looked_up);
+    if !are_all_keyed(looked_up) {
+        originals.extend((0..publish.messages.len() as u64).map(|count| first.plus(count)));
     }
+    originals
+}
+
+/// Those that a consumer on the producer's machine may hold.
+fn held_on_machine(originals: &[Seq], publish: &Publish, known: &PublishInputs<'_>) -> Vec<Seq> {
+    let machine = publish.given.machine;
+    let is_held = |seq: &Seq| machine.is_some() && known.is_held(*seq, machine);
+    originals.iter().copied().filter(is_held).collect()
+}
+
+/// Notes the originals of dropped duplicates that a consumer may have from an earlier leader.
+fn event_of_dropped(originals: &[Seq], known: &PublishInputs<'_>) -> Option<Event> {
     let mut numbers = SeqSet::default();
     for seq in originals {
-        let mut channels = known.dispatcher.channels().iter();
-        if channels.any(|(id, served)| {
-            known
+        for (id, served) in known.dispatcher.channels().iter() {
+            let is_unfinished = known
                 .state
                 .channel(id)
-                .is_some_and(|of| served.may_have_delivered(*seq, of))
-        }) {
-            numbers.add(*seq);
+                .is_some_and(|channel| !channel.is_finished(*seq));
+            if *seq < served.inherited_end && is_unfinished {
+                numbers.add(*seq);
+            }
         }
     }
     let ranges = Vec::from_iter(numbers.ranges());
-    (!ranges.is_empty()).then_some(Event::Republished { ranges })
+    let has_level = known.feature_level >= FeatureLevel::CURRENT;
+    (has_level && !ranges.is_empty()).then_some(Event::DuplicatesDropped { ranges })
 }
 
 /// Among several messages that a session has stored, some may have been duplicates whose answer had to wait.
 fn verdict_on_stored(publish: &Publish, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> Verdict {
     let mut verdict = Verdict::only(Ok(receipt_of_stored(looked_up, known)));
     let is_known_call = call_of(publish, known).is_some_and(|call| is_remembered(call, known));
-    let machine = publish.given.machine;
-    if machine.is_some() && looked_up.len() > 1 && !is_known_call {
-        let rows = index_answers(looked_up).filter_map(|answer| answer.row);
-        let originals = rows.map(|row| Seq::new(row.seq));
-        verdict
-            .held
-            .extend(originals.filter(|seq| known.is_held(*seq, machine)));
+    if looked_up.len() > 1 && !is_known_call {
+        verdict.held = held_on_machine(&indexed(looked_up), publish, known);
     }
     verdict
 }

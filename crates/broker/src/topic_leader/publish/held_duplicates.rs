@@ -2,7 +2,7 @@
 //!
 //! The producer may be this very consumer, which retries by publishing the message again. After an `OK` it would finish
 //! the original, and the message would be gone. It waits for its answer instead, and gets an error.
-//! A consumer whose delivery has timed out holds nothing. Its late finish is refused instead: see `Republished`.
+//! So does a consumer whose delivery has timed out, because its handler may still run.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub(super) fn is_held(seq: Seq, machine: Option<IpAddr>, state: &TopicState, dis
     let may_be_claimed = dispatcher.awaits_claims() && is_due(seq, state);
     dispatcher.channels().iter().any(|(id, served)| {
         let is_unfinished = state.channel(id).is_some_and(|channel| !channel.is_finished(seq));
-        is_unfinished && (may_be_claimed || served.is_held_on(seq, machine))
+        is_unfinished && (may_be_claimed || served.is_held_on(seq, machine, state.time()))
     })
 }
 
@@ -58,12 +58,10 @@ impl Waiting {
         PublishError::DuplicateInFlight(Id(context.ids.of(original)))
     }
 
-    fn drop_ended(&mut self, state: &TopicState, dispatcher: &mut Dispatcher) {
+    fn drop_ended(&mut self, state: &TopicState, dispatcher: &Dispatcher) {
         let machine = self.publish.given.machine;
-        while let Some(seq) = self.originals.pop_if(|seq| !is_held(*seq, machine, state, dispatcher)) {
-            // A `FIN` may have used up the note from the time of the verdict.
-            dispatcher.note_republished(&[seq], state);
-        }
+        let has_ended = |seq: &mut Seq| !is_held(*seq, machine, state, dispatcher);
+        while self.originals.pop_if(has_ended).is_some() {}
     }
 }
 
@@ -112,12 +110,7 @@ impl HeldDuplicates {
         (!self.waiting.is_empty()).then_some(self.next_look)
     }
 
-    pub(in crate::topic_leader) fn step(
-        &mut self,
-        dispatcher: &mut Dispatcher,
-        shared: &mut Shared<'_>,
-        now: Monotonic,
-    ) {
+    pub(in crate::topic_leader) fn step(&mut self, dispatcher: &Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
         if self.wake_at().is_none_or(|at| now < at) {
             return;
         }

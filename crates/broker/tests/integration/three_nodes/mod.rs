@@ -330,7 +330,7 @@ fn nsqadmin_deletes_a_topic_only_by_asking_two_nodes_in_one_click() {
         cluster.publish(NODES[0], &["kept"]).await.expect("stored");
         for node in NODES {
             cluster.click(node, TopicChange::DeleteTopic).await.expect("200");
-            tokio::time::sleep(Duration::from_secs(3)).await;
+            tokio::time::sleep(Duration::from_secs(7)).await;
         }
         for node in [NODES[0], NODES[2]] {
             cluster.wait_for_stats(|stats| stats.message_count == 1).await;

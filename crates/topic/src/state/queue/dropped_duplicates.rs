@@ -1,13 +1,12 @@
-//! Messages whose duplicates were dropped while a consumer may have had them.
+//! Messages whose duplicates were dropped while a consumer may have had them from an earlier leader.
 //!
-//! That consumer may have retried by the publish. So later leaders must know of it when the consumer finishes.
+//! That consumer may have retried by the publish, and no leader knew that it had to wait. So its finish does not count.
 
 use bytes::BufMut as _;
 use nsquorum_ids::Term;
 
-use super::Queue;
 use crate::format::{FormatError, Reader};
-use crate::{SeqRange, SeqSet};
+use crate::{Seq, SeqRange, SeqSet};
 
 /// Beyond this the lowest numbers are forgotten. It holds tens of thousands of scattered ones.
 const BYTES_MAX: u64 = 256 << 10;
@@ -30,6 +29,16 @@ impl DroppedDuplicates {
         self.last_term
     }
 
+    /// No channel needs a message below `floor`.
+    pub(super) fn add(&mut self, originals: &[SeqRange], term: Term, floor: Seq) {
+        for range in originals {
+            self.originals.insert(*range);
+        }
+        self.originals.remove_below(floor);
+        self.originals.shrink_to(BYTES_MAX);
+        self.last_term = term;
+    }
+
     pub(crate) fn encoded_bytes_max(&self) -> u64 {
         8 + self.originals.encoded_bytes_max()
     }
@@ -45,18 +54,5 @@ impl DroppedDuplicates {
             originals: SeqSet::decode(reader)?,
             last_term: Term::new(reader.u64("term of duplicates")?),
         })
-    }
-}
-
-impl Queue {
-    pub(crate) fn note_duplicates(&mut self, originals: &[SeqRange], term: Term) {
-        let floor = self.purge_floor();
-        let duplicates = &mut self.dropped_duplicates;
-        for range in originals {
-            duplicates.originals.insert(*range);
-        }
-        duplicates.originals.remove_below(floor);
-        duplicates.originals.shrink_to(BYTES_MAX);
-        duplicates.last_term = term;
     }
 }

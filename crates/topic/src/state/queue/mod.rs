@@ -12,6 +12,8 @@ mod withdrawing;
 
 use std::time::Duration;
 
+use nsquorum_ids::Term;
+
 pub use self::dropped_duplicates::DroppedDuplicates;
 pub use self::unclaimed::Unclaimed;
 use super::channels::Channels;
@@ -109,6 +111,10 @@ impl Queue {
             end: self.next_seq(),
             ..Impact::default()
         }
+    }
+
+    pub(crate) fn note_duplicates(&mut self, originals: &[SeqRange], term: Term) {
+        self.dropped_duplicates.add(originals, term, self.purge_floor());
     }
 
     /// No channel, present or future, needs a number below it.

@@ -5,6 +5,7 @@
 mod configuring;
 mod copies;
 mod dead_letters;
+mod dropped_duplicates;
 mod endings;
 mod failures;
 mod format;
@@ -14,7 +15,7 @@ mod histories;
 mod kept_log;
 mod leases;
 mod order_keys;
-mod republished;
+
 mod set_ups;
 mod term_starts;
 mod topic;

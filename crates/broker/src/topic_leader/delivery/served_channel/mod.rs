@@ -19,11 +19,11 @@ mod isolation;
 mod key_order;
 mod leasing;
 mod listing;
+mod lost_holders;
 mod pace;
 mod polled;
 mod pollers;
 mod queue;
-mod republished;
 mod set_aside;
 mod unread;
 mod waiting_sets;
@@ -32,15 +32,16 @@ mod workers;
 use std::collections::btree_map::Entry;
 use std::net::IpAddr;
 
+use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, Seq, SeqSet, TopicState};
+use nsquorum_topic::{Channel, LogTime, Seq, SeqSet, TopicState};
 
 use self::in_flight::MessagesInFlight;
+use self::lost_holders::{LostHolders, may_be_same};
 use self::pace::Pace;
 use self::polled::PolledLeases;
 use self::pollers::Pollers;
 use self::queue::ChannelQueue;
-use self::republished::Republished;
 use crate::consuming::leases::{DeliveryToken, LeaseOutcome, OrphanedLeases};
 use crate::limits::shared_budget::{BudgetShare, SharedBudget};
 use crate::statistics::latency::LatencyWindow;
@@ -64,9 +65,11 @@ pub(in crate::topic_leader) struct ServedChannel {
     pub(in crate::topic_leader) pace: Pace,
     pub(in crate::topic_leader) polled: PolledLeases,
     pub(in crate::topic_leader) pollers: Pollers,
-    pub(in crate::topic_leader) republished: Republished,
+    pub(in crate::topic_leader) lost_holders: LostHolders,
     /// An earlier leader may have delivered any message below this one.
-    inherited_end: Seq,
+    pub(in crate::topic_leader) inherited_end: Seq,
+    /// The last earlier leader that has dropped a duplicate. It may not have known the deliveries of those before it.
+    pub(in crate::topic_leader) last_dropping_term: Term,
     /// The reserved consumer has got its message.
     pub(in crate::topic_leader) is_trying_alone: bool,
     /// It reads although no consumer has room, to give keys their turns, or to learn what is parked behind its dead
@@ -88,7 +91,8 @@ impl ServedChannel {
             pace: Pace::new(state.time()),
             polled: PolledLeases::default(),
             pollers: Pollers::default(),
-            republished: Republished::new(channel, state),
+            lost_holders: LostHolders::new(channel, state),
+            last_dropping_term: state.queue.dropped_duplicates.last_term(),
             inherited_end: state.readable_end(),
             is_trying_alone: false,
             looks_ahead: channel.rules().is_ordered,
@@ -179,7 +183,7 @@ impl ServedChannel {
     pub(in crate::topic_leader) fn empty(&mut self, up_to: Seq) {
         self.queue.empty(up_to);
         self.in_flight.clear();
-        self.republished.forget_below(up_to);
+        self.lost_holders.forget_below(up_to);
         self.polled = PolledLeases::default();
         self.in_flight_share.set(0);
         self.consumers.emptied();
@@ -196,26 +200,12 @@ impl ServedChannel {
     }
 
     /// Whether a consumer that can still finish the message may hold it on `machine`. `None` stands for any machine.
-    pub(in crate::topic_leader) fn is_held_on(&self, seq: Seq, machine: Option<IpAddr>) -> bool {
-        let Some(held) = self.in_flight.get(&seq) else {
-            return false;
-        };
+    pub(in crate::topic_leader) fn is_held_on(&self, seq: Seq, machine: Option<IpAddr>, now: LogTime) -> bool {
         // What a closed connection held stays in flight until its timeout, and no FIN can come for it.
-        let can_finish = held.is_http() || self.consumers.held_by(held.consumer).is_some();
-        let is_elsewhere = held.machine.zip(machine).is_some_and(|(holder, asked)| holder != asked);
-        can_finish && !is_elsewhere
-    }
-
-    /// Whether a consumer may have had the message, from this leader or an earlier one, and could still finish it.
-    pub(in crate::topic_leader) fn may_have_delivered(&self, seq: Seq, channel: &Channel) -> bool {
-        seq < self.queue.unread_from().max(self.inherited_end) && !channel.is_finished(seq)
-    }
-
-    /// A duplicate of the message was dropped.
-    pub(in crate::topic_leader) fn note_republished(&mut self, seq: Seq, channel: &Channel) {
-        if self.may_have_delivered(seq, channel) {
-            self.republished.add(seq);
-        }
+        let can_finish = |held: &InFlight| held.is_http() || self.consumers.held_by(held.consumer).is_some();
+        let held = self.in_flight.get(&seq);
+        held.is_some_and(|held| can_finish(held) && may_be_same(held.machine, machine))
+            || self.lost_holders.may_run_on(seq, machine, now)
     }
 
     /// The `client_id` of whoever holds a message; empty if that is not known.

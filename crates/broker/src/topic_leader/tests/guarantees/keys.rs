@@ -383,12 +383,23 @@ fn a_call_whose_key_was_released_is_stored_again_and_only_once() {
 #[test]
 fn a_repeated_batch_stores_the_message_whose_key_was_released() {
     let mut rig = Rig::new(&format!("{DEDUP}&max_attempts=1"));
+    rig.publish("a x");
     rig.call(7, 0, "a b").unwrap();
-    let worker = rig.subscribe("billing", 2);
-    rig.end(worker, 2, REQ);
-    assert_eq!(rig.count("/topic/release_key?id=0000000000000002"), 1);
+    let worker = rig.subscribe("billing", 3);
+    rig.end(worker, 3, REQ);
+    assert_eq!(rig.count("/topic/release_key?id=0000000000000003"), 1);
     assert_eq!(rig.call(7, 50, "a b/x/again"), checked(1, 1));
-    assert_eq!(rig.stored(), "a b b");
+    assert_eq!(rig.stored(), "a x b b");
+}
+
+#[test]
+fn a_release_does_not_store_a_repeated_message_without_a_key_again() {
+    let mut rig = Rig::new("dedup_key=json:/o&missing_key=accept&max_attempts=1");
+    rig.call(7, 0, "a/x b").unwrap();
+    let worker = rig.subscribe("billing", 1);
+    rig.end(worker, 1, REQ);
+    assert_eq!(rig.count("/topic/release_key?id=0000000000000001"), 1);
+    assert_eq!(rig.call(7, 50, "a/x b"), checked(1, 2));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use super::keys::OTHER_SESSION;
 use super::rig::{DEDUP, REQ, Rig, checked};
 use crate::consuming::leases::{LeaseEvent, LeaseOutcome, LeaseStep, LeaseTable};
 use crate::consuming::subscription::SubscriptionId;
-use crate::publishing::publish::PublishError;
+use crate::publishing::publish::{PublishError, PublishResult};
 use crate::topic_leader::tests::group::OTHER;
 use crate::topic_shared::known_nodes::PeerLink;
 use crate::topic_shared::topic_input::{BodyRoom, ClientRequest};
@@ -42,8 +42,12 @@ fn the_answer_fails_before_the_publish_timeout_and_holds_up_no_other_publish() {
 }
 
 #[test]
-fn the_answer_is_ok_when_the_delivery_has_ended() {
-    for outcome in [LeaseOutcome::Finished, REQ, LeaseOutcome::TimedOut] {
+fn the_answer_is_ok_when_the_consumer_has_ended_the_delivery_but_not_after_a_timeout() {
+    for (outcome, expected) in [
+        (LeaseOutcome::Finished, checked(1, 1)),
+        (REQ, checked(1, 1)),
+        (LeaseOutcome::TimedOut, Err(HELD)),
+    ] {
         let (mut rig, worker) = holding("");
         let mut answer = rig.start_publish("a", 0);
         rig.ready(worker, 0);
@@ -51,60 +55,52 @@ fn the_answer_is_ok_when_the_delivery_has_ended() {
         assert!(answer.try_recv().is_err());
         rig.end(worker, 1, outcome);
         rig.pass_ms(4100);
-        assert_eq!(answer.try_recv(), Ok(checked(1, 1)));
+        assert_eq!(answer.try_recv(), Ok(expected));
     }
 }
 
+fn answer_to_duplicate(rig: &mut Rig, machine: Option<IpAddr>) -> PublishResult {
+    rig.given.machine = machine;
+    let _connection = rig.connect();
+    let mut answer = rig.start_publish("a", 0);
+    rig.pass_ms(4100);
+    answer.try_recv().unwrap()
+}
+
 #[test]
-fn a_duplicate_cancels_one_fin_of_a_connection_at_which_the_message_has_timed_out() {
-    for (is_republished, is_same_connection) in [(true, true), (true, false), (false, true)] {
-        let (mut rig, first) = holding("");
-        rig.ready(first, 0);
-        rig.end(first, 1, LeaseOutcome::TimedOut);
-        if is_republished {
-            assert_eq!(rig.try_publish("a", 0), checked(1, 1));
-        }
-        let worker = if is_same_connection {
-            first
-        } else {
-            rig.subscribe("billing", 0)
-        };
-        rig.ready(worker, 1);
-        rig.rest();
-        rig.finish(worker, 1);
-        rig.rest();
-        if is_republished && is_same_connection {
-            rig.finish(worker, 1);
-            rig.rest();
-        }
-        assert!(rig.unfinished("billing").is_empty());
-    }
+fn a_machine_whose_delivery_has_timed_out_gets_no_ok_for_a_quarter_of_an_hour() {
+    let (mut rig, worker) = holding("");
+    rig.end(worker, 1, LeaseOutcome::TimedOut);
+    rig.ready(worker, 0);
+    rig.end(worker, 1, REQ);
+    assert_eq!(answer_to_duplicate(&mut rig, WORKERS), Err(HELD));
+    assert_eq!(answer_to_duplicate(&mut rig, OUTBOX), checked(1, 1));
+    rig.pass_ms(15 * 60 * 1000);
+    assert_eq!(answer_to_duplicate(&mut rig, WORKERS), checked(1, 1));
+}
+
+#[test]
+fn a_new_leader_knows_of_a_timeout() {
+    let (mut rig, worker) = holding("");
+    rig.ready(worker, 0);
+    rig.end(worker, 1, LeaseOutcome::TimedOut);
+    rig.restart();
+    rig.lead_again();
+    assert_eq!(answer_to_duplicate(&mut rig, WORKERS), Err(HELD));
 }
 
 const FINISH: LeaseStep = LeaseStep::End(LeaseOutcome::Finished);
 
 #[test]
-fn a_late_finish_over_http_does_not_count_after_a_duplicate_was_dropped() {
-    for (is_republished, defer_ms, changes_leader) in [(false, 0, false), (true, 0, false), (true, 500, true)] {
-        let mut rig = Rig::new(DEDUP);
-        rig.given.machine = WORKERS;
-        rig.publish("a");
-        let token = rig.receive();
-        rig.pass_ms(11_000);
-        if is_republished {
-            assert_eq!(rig.try_publish("a", defer_ms), checked(1, 1));
-        }
-        if changes_leader {
-            rig.restart();
-            rig.lead_again();
-        }
-        assert_eq!(rig.is_done(token, FINISH), !is_republished);
-        if is_republished {
-            rig.pass_ms(10_000);
-            let token = rig.receive();
-            assert!(rig.is_done(token, FINISH));
-        }
-    }
+fn a_resend_from_another_machine_leaves_a_late_finish_valid() {
+    let mut rig = Rig::new(DEDUP);
+    rig.given.machine = WORKERS;
+    rig.publish("a");
+    let token = rig.receive();
+    rig.pass_ms(11_000);
+    assert_eq!(rig.try_publish("a", 500), Err(HELD));
+    assert_eq!(answer_to_duplicate(&mut rig, OUTBOX), checked(1, 1));
+    assert!(rig.is_done(token, FINISH));
 }
 
 #[test]
@@ -123,6 +119,14 @@ fn the_finish_of_a_lease_that_a_new_leader_does_not_know_does_not_count_after_a_
             rig.lead_again();
         }
         assert_eq!(rig.is_done(token, FINISH), !is_republished);
+        if is_republished {
+            let next = rig.receive();
+            rig.pass_ms(11_000);
+            assert!(
+                rig.is_done(next, FINISH),
+                "the next delivery's finish counts, also late"
+            );
+        }
     }
 }
 
@@ -151,14 +155,11 @@ fn a_repeated_idempotency_key_waits_like_a_duplicate_also_without_a_dedup_key() 
     for (machine, expected) in [(WORKERS, Err(HELD)), (OUTBOX, checked(1, 1))] {
         let mut rig = Rig::new("");
         rig.given.machine = WORKERS;
-        rig.given.idempotency_key = Some(Box::from(&b"INV-1"[..]));
-        rig.call(7, 0, "a").unwrap();
+        let no_keys = nsquorum_protocol::GivenKeys::default();
+        rig.given.call = Some(nsquorum_protocol::Call::of_idempotency_key(b"K", "", 0, &no_keys, &[]));
+        rig.publish("a");
         rig.subscribe("billing", 1);
-        rig.connect();
-        rig.given.machine = machine;
-        let mut answer = rig.start_publish("a", 0);
-        rig.pass_ms(4100);
-        assert_eq!(answer.try_recv(), Ok(expected));
+        assert_eq!(answer_to_duplicate(&mut rig, machine), expected);
     }
 }
 

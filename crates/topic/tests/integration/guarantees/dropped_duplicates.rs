@@ -7,7 +7,7 @@ use super::topic::{Topic, range};
 
 fn republish(topic: &mut Topic, first: u64, last: u64) -> Vec<u64> {
     let ranges = vec![range(first, last)];
-    topic.events(&[Event::Republished { ranges }]);
+    topic.events(&[Event::DuplicatesDropped { ranges }]);
     let state = TopicState::decode(&topic.state.encode()).unwrap();
     assert_eq!(state, topic.state);
     state
