@@ -96,7 +96,7 @@ pub enum PublishError {
     DeferTooLong,
     /// A duplicate of the message with this id, which a consumer may hold. Some consumers retry so, and then finish the
     /// original. The duplicate was not stored.
-    #[error("a duplicate of message {0}, which a consumer may hold; retry with REQ")]
+    #[error("a duplicate of message {0}, which a consumer may hold; requeue that one, or publish later")]
     DuplicateInFlight(Id),
     /// An earlier try of the call may be stored, and the topic has forgotten the ids of that time. This one has stored
     /// nothing.

@@ -59,6 +59,9 @@ impl Machine {
                 if cause.is_refusal() {
                     self.note_refusal(Some(&publish.topic), &cause, now);
                 }
+                if matches!(cause, PublishError::DuplicateInFlight(_)) {
+                    return self.fail_before_later_answers(&error, now);
+                }
                 let delay = self.outages.failed(&publish.topic, &cause, now);
                 if !delay.is_zero() {
                     let tell_at = now + delay;
@@ -69,6 +72,14 @@ impl Machine {
             }
         };
         self.write(reply, now);
+        self.settle(now);
+    }
+
+    /// A duplicate may have waited while later publishes were stored. Unanswered, they would be repeated.
+    fn fail_before_later_answers(&mut self, error: &ProtocolError, now: Monotonic) {
+        self.write_error(error);
+        self.log_disconnect(&error.redacted());
+        self.finish(End::Linger, now);
         self.settle(now);
     }
 
@@ -398,14 +409,18 @@ impl Machine {
         }
     }
 
+    fn write_error(&mut self, error: &ProtocolError) {
+        if let Some(payload) = error.payload() {
+            self.output.append(|tail| frame::error(tail, payload));
+        }
+        self.metrics.protocol_errors.increment(1);
+    }
+
     fn write(&mut self, reply: Reply, now: Monotonic) {
         match reply {
             Reply::Response(data) => self.output.append(|tail| frame::response(tail, &data)),
             Reply::Error(error) => {
-                if let Some(payload) = error.payload() {
-                    self.output.append(|tail| frame::error(tail, payload));
-                }
-                self.metrics.protocol_errors.increment(1);
+                self.write_error(&error);
                 if error.fatality() != Fatality::KeepOpen {
                     self.log_disconnect(&error.redacted());
                     // The client takes the connection for broken: nothing else is answered or executed.

@@ -22,12 +22,13 @@ const ANSWERS_MAX: usize = 64;
 pub(super) struct TombstoneWatch(Mutex<VecDeque<Monotonic>>);
 
 impl TombstoneWatch {
-    /// A request that changes nothing is answered.
+    /// To be called when a request that changes nothing has been answered.
     pub(super) fn note_answer(&self, request: &Request, now: Monotonic) {
         if !is_from_nsqadmin(request) {
             return;
         }
         let mut answers = self.0.lock();
+        // Older answers were for pages.
         answers.retain(|at| now.since(*at) < USUALLY_WITHIN);
         if request.uri().path() == "/stats" && request.uri().query() == Some(QUERY_OF_ALL_TOPICS) {
             answers.truncate(ANSWERS_MAX - 1);

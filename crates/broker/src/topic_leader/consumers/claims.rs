@@ -103,19 +103,25 @@ impl Consumers {
     ) {
         self.remove_consumers(node, dispatcher);
         for (_, served) in dispatcher.channels_mut().iter_mut() {
-            for (seq, held) in served
-                .in_flight
-                .iter()
-                .filter(|(_, held)| held.consumer.node == Some(node))
-            {
-                served.lost_holders.add(*seq, held.machine, shared.topic.state.time());
-            }
             let count = served.take_back(|_, held| held.consumer.node == Some(node));
             count_redeliveries(cause, count);
         }
         has_claimed(node, dispatcher, shared);
         delete_unused_ephemeral_channels(dispatcher, shared);
         dispatcher.dispatch_all(shared);
+    }
+
+    /// Gives up a node that may be alive.
+    pub(in crate::topic_leader) fn give_up_unreachable(
+        &mut self,
+        node: NodeId,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+    ) {
+        for (_, served) in dispatcher.channels_mut().iter_mut() {
+            served.note_lost_holders_at(node, shared.topic.state.time());
+        }
+        self.give_up(node, "link_lost", dispatcher, shared);
     }
 
     fn remove_consumers(&mut self, node: NodeId, dispatcher: &mut Dispatcher) {
@@ -237,7 +243,7 @@ fn reclaim(
             node,
             subscription: *subscription,
         };
-        void_fin_after_duplicate(node, token, dispatcher, &shared.topic.state);
+        note_unknown_handler(node, token, dispatcher, &shared.topic.state);
         let is_possible = counts(token) && !is_outdated(&shared.topic.state, token);
         if is_possible {
             end_superseded_delivery(token, dispatcher, shared, now);
@@ -275,7 +281,7 @@ fn reclaim(
                 node,
                 subscription: SubscriptionId(0),
             };
-            void_fin_after_duplicate(node, token, dispatcher, &shared.topic.state);
+            note_unknown_handler(node, token, dispatcher, &shared.topic.state);
             if event.outcome.is_final() || counts(token) && !is_requeued(&shared.topic.state, token) {
                 put_in_flight(
                     dispatcher.channels_mut(),
@@ -291,25 +297,21 @@ fn reclaim(
     return_unconfirmed(node, &confirmed, dispatcher);
 }
 
-/// A duplicate waits only for deliveries that its leader knows: its own, and those that are claimed in time.
-fn void_fin_after_duplicate(
-    node: Option<NodeId>,
-    token: &DeliveryToken,
-    dispatcher: &mut Dispatcher,
-    state: &TopicState,
-) {
+/// Notes a claimed delivery that a leader did not know when it dropped a duplicate: this one, if the claim is late, or
+/// one that has led since the delivery.
+fn note_unknown_handler(node: Option<NodeId>, token: &DeliveryToken, dispatcher: &mut Dispatcher, state: &TopicState) {
     let is_late = node.is_some() && !dispatcher.awaits_claims();
     let Some(served) = dispatcher.channels_mut().get_mut(token.channel) else {
         return;
     };
     let is_known = served.in_flight.get(&token.seq).is_some_and(|held| held.is(token));
-    let unknown_below = if is_late {
+    let dropping_term = if is_late {
         state.last_led_term()
     } else {
         served.last_dropping_term
     };
-    if !is_known && token.term < unknown_below && state.queue.dropped_duplicates.originals().contains(token.seq) {
-        served.lost_holders.void_next_fin(token.seq, node);
+    if !is_known && token.term < dropping_term && state.queue.dropped_duplicates.originals().contains(token.seq) {
+        served.lost_holders.add_unknown(token.seq);
     }
 }
 

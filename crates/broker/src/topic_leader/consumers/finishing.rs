@@ -2,6 +2,7 @@
 //!
 //! A finish is late if its own delivery has ended. On an ordered channel a late finish takes effect when no lease holds
 //! the message, and is lost while an NSQ client holds it. So it never frees a key under the message's next holder.
+//! The late finish of an earlier leader's delivery is lost too, if a duplicate of the message was dropped.
 
 use nsquorum_topic::{CLIENTS_ATTEMPTS_MAX, Channel, DropCause, Seq, TopicState};
 

@@ -49,11 +49,13 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         event.outcome = LeaseOutcome::Returned;
     }
     if let Some(held) = held.filter(|held| held.is(&token)) {
-        if event.outcome == LeaseOutcome::TimedOut {
-            served.lost_holders.add(token.seq, held.machine, clock);
+        let is_fin = matches!(event.outcome, LeaseOutcome::Finished | LeaseOutcome::HANDLED) && !held.is_http();
+        let had_duplicate = || topic.state.queue.dropped_duplicates.originals().contains(token.seq);
+        let is_cancelled = is_fin && had_duplicate() && served.lost_holders.take_unknown(token.seq);
+        if is_cancelled || event.outcome == LeaseOutcome::TimedOut {
+            served.lost_holders.add(token.seq, served.machine_of(held), clock);
         }
-        let is_fin = matches!(event.outcome, LeaseOutcome::Finished | LeaseOutcome::HANDLED);
-        if is_fin && !held.is_http() && served.lost_holders.take_void_fin(token.seq, held.consumer.node) {
+        if is_cancelled {
             event.outcome = LeaseOutcome::Returned;
         }
     }

@@ -47,7 +47,7 @@ impl TopicLeader {
         // In a new association the node claims whatever it still has.
         self.open(id);
         self.consumers
-            .give_up(id, "link_lost", &mut self.dispatcher, &mut self.common.lend());
+            .give_up_unreachable(id, &mut self.dispatcher, &mut self.common.lend());
     }
 
     fn break_off(&mut self, id: NodeId) {

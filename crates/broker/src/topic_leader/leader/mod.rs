@@ -279,7 +279,7 @@ impl TopicLeader {
         let dispatcher = &mut self.dispatcher;
         let shared = &mut self.common.lend();
         for node in unreachable {
-            self.consumers.give_up(node, "link_lost", dispatcher, shared);
+            self.consumers.give_up_unreachable(node, dispatcher, shared);
         }
         give_up_late_claims(dispatcher, shared, now);
         self.consumers.step(dispatcher, shared, now);

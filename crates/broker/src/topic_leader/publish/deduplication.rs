@@ -198,7 +198,9 @@ impl Deduplication {
             if publish.given.call.is_some_and(|call| call.request_id.is_some()) {
                 let originals = originals_of_repeat(first, publish, &looked_up);
                 verdict.held = held_on_machine(&originals, publish, known);
-                verdict.events.extend(event_of_dropped(&originals, known));
+                verdict
+                    .events
+                    .extend(event_of_dropped(&originals, &verdict.held, known));
             }
             return Ok(verdict);
         }
@@ -228,7 +230,9 @@ impl Deduplication {
         self.observations = changes.observations;
         known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
         self.admitted.add(changes.holders);
-        verdict.events.extend(event_of_dropped(&changes.originals, known));
+        verdict
+            .events
+            .extend(event_of_dropped(&changes.originals, &verdict.held, known));
         Ok(verdict)
     }
 }
@@ -268,8 +272,9 @@ fn held_on_machine(originals: &[Seq], publish: &Publish, known: &PublishInputs<'
     originals.iter().copied().filter(is_held).collect()
 }
 
-/// Notes the originals of dropped duplicates that a consumer may have from an earlier leader.
-fn event_of_dropped(originals: &[Seq], known: &PublishInputs<'_>) -> Option<Event> {
+/// Notes the originals of dropped duplicates that a consumer may have from an earlier leader. The `held` ones
+/// are safe without that, unless they only wait for claims.
+fn event_of_dropped(originals: &[Seq], held: &[Seq], known: &PublishInputs<'_>) -> Option<Event> {
     let mut numbers = SeqSet::default();
     for seq in originals {
         for (id, served) in known.dispatcher.channels().iter() {
@@ -280,6 +285,11 @@ fn event_of_dropped(originals: &[Seq], known: &PublishInputs<'_>) -> Option<Even
             if *seq < served.inherited_end && is_unfinished {
                 numbers.add(*seq);
             }
+        }
+    }
+    if !known.dispatcher.awaits_claims() {
+        for seq in held {
+            numbers.remove(*seq);
         }
     }
     let ranges = Vec::from_iter(numbers.ranges());

@@ -29,10 +29,14 @@ pub(super) fn is_held(seq: Seq, machine: Option<IpAddr>, state: &TopicState, dis
     let may_be_claimed = dispatcher.awaits_claims() && is_due(seq, state);
     dispatcher.channels().iter().any(|(id, served)| {
         let is_unfinished = state.channel(id).is_some_and(|channel| !channel.is_finished(seq));
-        is_unfinished && (may_be_claimed || served.is_held_on(seq, machine, state.time()))
+        // An ephemeral channel promises nothing, so a look keeps no producer out.
+        is_unfinished
+            && !served.name.is_ephemeral()
+            && (may_be_claimed || served.is_held_on(seq, machine, state.time()))
     })
 }
 
+/// Whether the message has left the topic, and the delay of its publish is over.
 pub(super) fn is_due(seq: Seq, state: &TopicState) -> bool {
     seq < state.readable_end() && state.queue.deferrals.due_of(seq).is_none()
 }

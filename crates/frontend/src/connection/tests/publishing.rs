@@ -93,6 +93,21 @@ fn a_failed_publish_ends_the_connection_and_no_later_one_is_answered() {
 }
 
 #[test]
+fn publishes_behind_a_duplicate_that_has_waited_get_their_answers_before_the_end() {
+    let mut script = Script::open();
+    let mut bytes = publish(b"a");
+    encode::publish(&mut bytes, &topic(), b"b");
+    assert_eq!(script.send_publishes(&bytes), 2);
+    let held = PublishError::DuplicateInFlight(nsquorum_api::Id(1));
+    let text = format!("E_PUB_FAILED PUB failed {held}");
+    script.machine.published(Err(held), script.now);
+    assert_eq!(script.machine.ended(), None);
+    script.machine.published(Ok(()), script.now);
+    assert_eq!(script.take_frames(), [error(&text), ok()]);
+    assert_eq!(script.machine.ended(), Some(End::Linger));
+}
+
+#[test]
 fn every_kind_of_publish_has_its_own_failure() {
     let mut mpub = BytesMut::new();
     encode::mpub(&mut mpub, &topic(), &[b"x"]);

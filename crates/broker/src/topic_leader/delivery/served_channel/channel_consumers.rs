@@ -289,6 +289,10 @@ impl ChannelConsumers {
         attached.or_else(departed).unwrap_or_default()
     }
 
+    pub(super) fn machine_of(&self, id: ConsumerId) -> Option<IpAddr> {
+        self.consumers.get(&id)?.options.client.machine
+    }
+
     /// How many messages a consumer holds; `None` if it is not attached.
     pub(in crate::topic_leader) fn held_by(&self, id: ConsumerId) -> Option<u64> {
         self.consumers.get(&id).map(|consumer| consumer.in_flight)

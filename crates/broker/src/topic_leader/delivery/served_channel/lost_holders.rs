@@ -1,76 +1,81 @@
 //! Consumers that have lost an unfinished message without saying so. Their handlers may still run, publish the message
 //! again, and finish it.
+//!
+//! A leader refuses the duplicates of those that it knows. It cannot know all from before its term, so it lets a
+//! duplicate of such a message cancel one `FIN`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use nsquorum_ids::NodeId;
-use nsquorum_topic::{Channel, LogTime, Seq, SeqRange, TopicState};
+use nsquorum_topic::{Channel, LogTime, Seq, SeqRange, SeqSet};
 
 /// After this time such a handler is taken for dead, so that it keeps no producer out for hours.
 const RUNS_ON_MS: u32 = 15 * 60 * 1000;
 
 #[derive(Clone, Copy, Debug)]
 struct Handler {
-    /// `None` if it is not known, or if there are several.
+    /// `None` if it is not known.
     machine: Option<IpAddr>,
     runs_until: LogTime,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(in crate::topic_leader) struct LostHolders {
-    handlers: BTreeMap<Seq, Handler>,
-    /// The node whose next `FIN` of a message does not count: a duplicate has got `OK` without waiting for it.
-    void_fins: BTreeMap<Seq, Option<NodeId>>,
+    /// At most one for each machine.
+    handlers: BTreeMap<Seq, Vec<Handler>>,
+    /// Messages of which a handler may run that this leader does not know. A `FIN` names no delivery, so that handler's
+    /// can end a later one on the same connection.
+    with_unknown_handlers: SeqSet,
 }
 
 impl LostHolders {
-    /// Knows the timeouts under earlier leaders from the log.
-    pub(super) fn new(channel: &Channel, state: &TopicState) -> Self {
-        let mut holders = Self::default();
-        for (seq, _) in channel.exceptions().filter(|(_, exception)| exception.is_suspect) {
-            holders.add(seq, None, state.time());
+    /// Whatever has come back under an earlier leader may have timed out. A view's timeouts are not even logged.
+    pub(super) fn new(channel: &Channel) -> Self {
+        let mut with_unknown_handlers = channel.as_view().map(|dead| dead.numbers().clone()).unwrap_or_default();
+        for (seq, _) in channel.exceptions() {
+            with_unknown_handlers.add(seq);
         }
-        holders
+        Self {
+            handlers: BTreeMap::new(),
+            with_unknown_handlers,
+        }
     }
 
     pub(in crate::topic_leader) fn add(&mut self, seq: Seq, machine: Option<IpAddr>, now: LogTime) {
-        let is_only_machine = self.handlers.get(&seq).is_none_or(|earlier| earlier.machine == machine);
-        let handler = Handler {
-            machine: if is_only_machine { machine } else { None },
-            runs_until: now.plus_ms(RUNS_ON_MS),
-        };
-        self.handlers.insert(seq, handler);
+        let handlers = self.handlers.entry(seq).or_default();
+        handlers.retain(|handler| handler.machine != machine && now < handler.runs_until);
+        let runs_until = now.plus_ms(RUNS_ON_MS);
+        handlers.push(Handler { machine, runs_until });
     }
 
-    /// Whether a handler of the message may still run on `machine`. `None` stands for any machine.
+    /// Whether a known handler of the message may still run on `machine`. `None` stands for any machine.
     pub(super) fn may_run_on(&self, seq: Seq, machine: Option<IpAddr>, now: LogTime) -> bool {
-        let handler = self.handlers.get(&seq);
-        handler.is_some_and(|handler| now < handler.runs_until && may_be_same(handler.machine, machine))
+        let mut handlers = self.handlers.get(&seq).into_iter().flatten();
+        handlers.any(|handler| now < handler.runs_until && may_be_same(handler.machine, machine))
     }
 
-    pub(in crate::topic_leader) fn void_next_fin(&mut self, seq: Seq, node: Option<NodeId>) {
-        self.void_fins.insert(seq, node);
+    pub(in crate::topic_leader) fn add_unknown(&mut self, seq: Seq) {
+        self.with_unknown_handlers.add(seq);
     }
 
-    /// Whether this `FIN` is void. The one after it counts.
-    pub(in crate::topic_leader) fn take_void_fin(&mut self, seq: Seq, node: Option<NodeId>) -> bool {
-        self.void_fins.get(&seq) == Some(&node) && self.void_fins.remove(&seq).is_some()
+    /// True once for a message of which an unknown handler may run.
+    pub(in crate::topic_leader) fn take_unknown(&mut self, seq: Seq) -> bool {
+        self.with_unknown_handlers.remove(seq)
     }
 
     /// Messages also leave without a finish, as dead letters or by a seek. Those go when the floor passes them.
     pub(in crate::topic_leader) fn finished(&mut self, ranges: &[SeqRange], channel: &Channel) {
         self.forget_below(channel.floor());
         for range in ranges {
-            let numbers = range.first()..=range.last();
-            self.handlers.extract_if(numbers.clone(), |_, _| true).for_each(drop);
-            self.void_fins.extract_if(numbers, |_, _| true).for_each(drop);
+            let handlers = self.handlers.extract_if(range.first()..=range.last(), |_, _| true);
+            handlers.for_each(drop);
+            self.with_unknown_handlers.remove_range(*range);
         }
     }
 
     pub(super) fn forget_below(&mut self, end: Seq) {
         self.handlers.extract_if(..end, |_, _| true).for_each(drop);
-        self.void_fins.extract_if(..end, |_, _| true).for_each(drop);
+        self.with_unknown_handlers.remove_below(end);
     }
 }
 

@@ -32,7 +32,7 @@ mod workers;
 use std::collections::btree_map::Entry;
 use std::net::IpAddr;
 
-use nsquorum_ids::Term;
+use nsquorum_ids::{NodeId, Term};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, LogTime, Seq, SeqSet, TopicState};
 
@@ -91,7 +91,7 @@ impl ServedChannel {
             pace: Pace::new(state.time()),
             polled: PolledLeases::default(),
             pollers: Pollers::default(),
-            lost_holders: LostHolders::new(channel, state),
+            lost_holders: LostHolders::new(channel),
             last_dropping_term: state.queue.dropped_duplicates.last_term(),
             inherited_end: state.readable_end(),
             is_trying_alone: false,
@@ -204,8 +204,24 @@ impl ServedChannel {
         // What a closed connection held stays in flight until its timeout, and no FIN can come for it.
         let can_finish = |held: &InFlight| held.is_http() || self.consumers.held_by(held.consumer).is_some();
         let held = self.in_flight.get(&seq);
-        held.is_some_and(|held| can_finish(held) && may_be_same(held.machine, machine))
+        held.is_some_and(|held| can_finish(held) && may_be_same(self.machine_of(held), machine))
             || self.lost_holders.may_run_on(seq, machine, now)
+    }
+
+    /// Where a delivery's handler runs. Of a claimed delivery only its consumer tells that.
+    pub(in crate::topic_leader) fn machine_of(&self, held: &InFlight) -> Option<IpAddr> {
+        held.machine.or_else(|| self.consumers.machine_of(held.consumer))
+    }
+
+    /// A node does not answer. The handlers of its consumers may go on.
+    pub(in crate::topic_leader) fn note_lost_holders_at(&mut self, node: NodeId, now: LogTime) {
+        for (seq, held) in self
+            .in_flight
+            .iter()
+            .filter(|(_, held)| held.consumer.node == Some(node))
+        {
+            self.lost_holders.add(*seq, self.machine_of(held), now);
+        }
     }
 
     /// The `client_id` of whoever holds a message; empty if that is not known.

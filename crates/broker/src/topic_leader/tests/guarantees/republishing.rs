@@ -80,13 +80,36 @@ fn a_machine_whose_delivery_has_timed_out_gets_no_ok_for_a_quarter_of_an_hour() 
 }
 
 #[test]
-fn a_new_leader_knows_of_a_timeout() {
+fn a_duplicate_cancels_one_fin_of_a_message_that_has_come_back_under_an_earlier_leader() {
+    for (name, settings) in [("billing", ""), ("billing.dead", "&max_attempts=1")] {
+        let (mut rig, worker) = holding(settings);
+        rig.ready(worker, 0);
+        rig.end(worker, 1, REQ);
+        rig.restart();
+        rig.lead_again();
+        assert_eq!(answer_to_duplicate(&mut rig, WORKERS), checked(1, 1));
+        let worker = rig.subscribe(name, 1);
+        rig.finish(worker, 1);
+        assert_eq!(answer_to_duplicate(&mut rig, WORKERS), Err(HELD));
+        rig.finish(worker, 1);
+        rig.rest();
+        assert!(rig.unfinished(name).is_empty());
+    }
+}
+
+#[test]
+fn neither_a_claimed_delivery_nor_a_look_keeps_another_producer_out() {
     let (mut rig, worker) = holding("");
-    rig.ready(worker, 0);
-    rig.end(worker, 1, LeaseOutcome::TimedOut);
-    rig.restart();
     rig.lead_again();
+    assert_eq!(answer_to_duplicate(&mut rig, OUTBOX), checked(1, 1));
     assert_eq!(answer_to_duplicate(&mut rig, WORKERS), Err(HELD));
+    rig.finish(worker, 1);
+
+    let mut rig = Rig::new(DEDUP);
+    rig.given.machine = WORKERS;
+    rig.subscribe("look#ephemeral", 1);
+    rig.publish("a");
+    assert_eq!(answer_to_duplicate(&mut rig, WORKERS), checked(1, 1));
 }
 
 const FINISH: LeaseStep = LeaseStep::End(LeaseOutcome::Finished);
