@@ -321,6 +321,37 @@ fn a_log_cut_anywhere_has_a_torn_tail_and_no_damage() {
 }
 
 #[test]
+fn a_log_that_was_closed_within_a_failed_large_write_is_not_damaged() {
+    let (_dir, folder) = database();
+    let (path, number) = newest_log(&folder);
+    let good = fs::read(&path).unwrap();
+    let mut large = 0;
+    log_records::scan(&path, number, |offset, record| {
+        if record.len() > 90_000 {
+            large = offset;
+        }
+    })
+    .unwrap();
+    let findings = |length: u64, synced: u64, marked: u64| {
+        fs::write(&path, &good[..length as usize]).unwrap();
+        let mut version = manifest::Version::default();
+        version.synced_logs.insert(number, Some(synced));
+        let mark = DurableMark {
+            log: number,
+            bytes: marked,
+        };
+        let (listing, mut found) = (files::list(&folder).unwrap(), FileCheck::default());
+        files::check_logs(&folder, "db", &listing, Some(&version), Some(mark), &mut found).unwrap();
+        found.findings.len()
+    };
+    let within = large + 70_000;
+    assert_eq!(findings(within, within, large), 0);
+    assert_eq!(findings(within, within + 1, large), 1, "the file was cut");
+    assert_eq!(findings(within, within, within), 1, "the store relied on these bytes");
+    assert_eq!(findings(large + 50, large + 50, large), 1, "a length may be damaged");
+}
+
+#[test]
 fn zeros_behind_a_log_are_a_tail_and_bytes_behind_zeros_are_damage() {
     let (_dir, folder) = database();
     let (path, number) = newest_log(&folder);

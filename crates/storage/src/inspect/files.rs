@@ -10,7 +10,7 @@ use std::io;
 use std::path::Path;
 
 use super::finding::{Finding, Place};
-use super::fragments::TailKind;
+use super::fragments::{BLOCK_BYTES, TailKind};
 use super::log_records::{self, Scan};
 use super::manifest::{self, Version};
 use super::{blob, table};
@@ -179,7 +179,18 @@ fn current_version(
     Ok(Some(manifest.version))
 }
 
-fn check_logs(
+/// Whether the `synced` bytes of a log are all there, and end within a record whose write failed.
+///
+/// RocksDB hands a large record to the disk in pieces. If the disk is full for a later piece, and has room again soon
+/// after, RocksDB closes the log and notes the earlier pieces as synced. A damaged length in the last block looks
+/// alike, so the record must have begun before that block.
+fn ends_in_failed_write(scan: &Scan, synced: u64) -> bool {
+    scan.tail.is_some_and(|tail| tail.kind == TailKind::Torn)
+        && synced <= scan.file_bytes
+        && synced > scan.intact_bytes + BLOCK_BYTES as u64
+}
+
+pub(super) fn check_logs(
     folder: &Path,
     named: &str,
     listing: &Listing,
@@ -217,7 +228,11 @@ fn check_logs(
         }
         let scan = log_records::scan(&folder.join(format!("{number:06}.log")), *number, |_, _| {})?;
         check.bytes += scan.file_bytes;
-        let durable = durable.get(number).copied().unwrap_or(0);
+        let mut durable = durable.get(number).copied().unwrap_or(0);
+        if ends_in_failed_write(&scan, durable) {
+            let marked = mark.filter(|mark| mark.log == *number).map_or(0, |mark| mark.bytes);
+            durable = marked.max(scan.intact_bytes);
+        }
         for damage in &scan.damage {
             let what = if damage.record >= durable && durable > 0 {
                 format!(

@@ -9,7 +9,7 @@ use nsquorum_reader::Reader;
 
 use super::checksum::masked_crc32c;
 
-const BLOCK_BYTES: usize = 32 * 1024;
+pub(super) const BLOCK_BYTES: usize = 32 * 1024;
 const HEADER_BYTES: usize = 7;
 const RECYCLABLE_HEADER_BYTES: usize = 11;
 
