@@ -42,6 +42,7 @@ const CHANNELS: [&str; 10] = ["c0", "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c
 /// Connections that are being made at once.
 const CONNECTING: usize = 128;
 const DEADLINE: Duration = Duration::from_secs(300);
+const RETURN_DEADLINE: Duration = Duration::from_secs(60);
 
 enum Server {
     Ours(Node),
@@ -210,6 +211,16 @@ async fn reached(what: &str, connections: &mut JoinSet<Result<()>>, wanted: usiz
     .unwrap();
 }
 
+/// The allocator returns free pages over ten seconds, so a reading right after some work counts them too.
+async fn until_resident_at_most(server: &Server, bytes: u64) {
+    until("the memory of the work is returned", RETURN_DEADLINE, async || {
+        Ok(server.resident().0 <= bytes)
+    })
+    .await
+    .with_context(|| format!("{} bytes are resident, more than {bytes}", server.resident().0))
+    .unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connections_are_small_and_get_their_heartbeats() {
     raise_own_limit();
@@ -280,6 +291,10 @@ async fn idle_connections(server: &Server, total: usize) {
         seen.beats.load(SeqCst)
     })
     .await;
+    let bound = total as u64 * IDLE_CONNECTION_BYTES_MAX + SLACK_BYTES;
+    if let Server::Ours(_) = server {
+        until_resident_at_most(server, before + bound).await;
+    }
     let (again, peak) = server.resident();
     connections.shutdown().await;
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -303,13 +318,10 @@ async fn idle_connections(server: &Server, total: usize) {
         mib(closed),
     );
     if let Server::Ours(_) = server {
-        let bound = total as u64 * IDLE_CONNECTION_BYTES_MAX + SLACK_BYTES;
-        for cost in [cost, cost_again] {
-            assert!(
-                cost <= bound,
-                "{total} idle connections take {cost} bytes, more than {bound}"
-            );
-        }
+        assert!(
+            cost <= bound,
+            "{total} idle connections take {cost} bytes, more than {bound}"
+        );
         // After two silent intervals clients give a server up.
         assert!(
             longest < 2.0 * HEARTBEAT.as_secs_f64(),
