@@ -16,12 +16,14 @@ class Background(unittest.TestCase):
     @with_each_library
     def test_health_follows_the_worker(self, driver, cluster):
         topic = cluster.new_topic(SLOW_RETRIES)
-        cluster.publish(topic, "first")
         held = HeldAnswer()
         proxy = Proxy(cluster, "/", [held], usual_step=lose_leases)
         worker = driver.client(**proxy.settings("billing")).started_worker(topic, lease=1)
         expect(worker.health(), state="starting", last_error=None)
         held.released.set()
+        # The short lease must not run while its answer is held.
+        proxy.next_request()
+        cluster.publish(topic, "first")
         message = worker.take()
         worker.until_health("stuck")
         worker.settle(message)

@@ -237,7 +237,8 @@ class Leases(unittest.TestCase):
         topic = cluster.new_topic(SLOW_RETRIES)
         cluster.publish(topic, "first")
         billing = driver.client(**cluster.settings("billing"))
-        worker = billing.worker(topic, concurrency=2, lease=SHORT_LEASE_S, handler_timeout=0.5)
+        # These leases end at the node too, so they must outlast a busy machine's answer.
+        worker = billing.worker(topic, concurrency=2, lease=4, handler_timeout=0.5)
         hung = [worker.take()]
         cluster.until_states(topic, "deferred")
         cluster.publish(topic, "second", "third")

@@ -22,15 +22,20 @@ def with_short_wait(request):
 class Stopping(unittest.TestCase):
     @with_each_library
     def test_a_hung_handler_ends_a_stopping_worker_with_stuck_or_the_error_that_stopped_it(self, driver, cluster):
-        def worker_with_a_message(topic, later_polls):
+        hung = []
+
+        def hung_worker(topic, later_polls):
             cluster.publish(topic, "hung")
-            proxy = Proxy(cluster, "/receive", [pass_on], usual_step=later_polls)
-            return driver.client(**proxy.settings("billing")).worker(topic, **HUNG)
+            # A message that comes later than its short lease goes back, and needs another poll.
+            proxy = Proxy(cluster, "/receive", usual_step=with_long_lease)
+            worker = driver.client(**proxy.settings("billing")).worker(topic, **HUNG)
+            hung.append(worker.take())
+            proxy.usual_step = later_polls
+            return worker
 
         topic = cluster.new_topic(SLOW_RETRIES)
-        asked = worker_with_a_message(topic, with_short_wait)
-        refused = worker_with_a_message(cluster.new_topic(SLOW_RETRIES), node_error(404, "CHANNEL_NOT_FOUND"))
-        hung = [asked.take(), refused.take()]
+        asked = hung_worker(topic, with_short_wait)
+        refused = hung_worker(cluster.new_topic(SLOW_RETRIES), node_error(404, "CHANNEL_NOT_FOUND"))
         asked.ask_to_stop()
         expect(asked.end.take(), outcome="stuck")
         if driver.name == "asyncio":
