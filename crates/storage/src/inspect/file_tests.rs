@@ -340,7 +340,8 @@ fn a_log_that_was_closed_within_a_failed_large_write_is_not_damaged() {
             log: number,
             bytes: marked,
         };
-        let (listing, mut found) = (files::list(&folder).unwrap(), FileCheck::default());
+        let listing = files::list(&folder).unwrap();
+        let mut found = FileCheck::default();
         files::check_logs(&folder, "db", &listing, Some(&version), Some(mark), &mut found).unwrap();
         found.findings.len()
     };
