@@ -14,6 +14,15 @@ from harness.processes import PATIENCE_S
 from harness.waiting import wait_for
 
 OF_NODE = {"X-NSQ-Content-Type": "nsq; version=1.0"}
+# What a node's 5xx says in X-NSQ-May-Have-Stored and X-NSQ-Retry.
+VERDICTS = {
+    "CALL_FORGOTTEN": ("true", "never"),
+    "DISK_FULL": ("false", "elsewhere"),
+    "EXITING": ("true", "elsewhere"),
+    "RECOVERING": ("false", "elsewhere"),
+    "TIMED_OUT": ("true", "elsewhere"),
+    "TOPIC_FULL": ("false", "later"),
+}
 
 
 @dataclass
@@ -23,8 +32,13 @@ class Answer:
     headers: dict = field(default_factory=dict)
 
 
+def verdict(may_have_stored, retry):
+    return {"X-NSQ-May-Have-Stored": may_have_stored, "X-NSQ-Retry": retry}
+
+
 def node_error(status, code, headers=None):
-    return Answer(status, json.dumps({"message": code}).encode(), OF_NODE | (headers or {}))
+    usual = verdict(*VERDICTS[code]) if code in VERDICTS else {}
+    return Answer(status, json.dumps({"message": code}).encode(), OF_NODE | usual | (headers or {}))
 
 
 def pass_on(request):

@@ -40,11 +40,11 @@ class Rounds(unittest.TestCase):
         self.assertEqual([request.path for request in proxy.requests if not request.is_poll()], [])
 
     @with_each_library
-    def test_a_node_that_refuses_the_shared_request_gets_two(self, driver, cluster):
-        def refuse_items(request):
-            return node_error(400, "INVALID_REQUEST") if request.is_poll() and request.body else request.forward()
+    def test_after_a_failed_shared_request_the_results_travel_alone(self, driver, cluster):
+        def fail_shared(request):
+            return node_error(503, "EXITING") if request.is_poll() and request.actions() else request.forward()
 
-        self.assertTrue(shared_requests(self.work_through(driver, cluster, refuse_items)))
+        self.assertTrue(shared_requests(self.work_through(driver, cluster, fail_shared)))
 
     @with_each_library
     def test_the_lost_answer_of_a_shared_request_costs_no_attempt(self, driver, cluster):

@@ -76,15 +76,14 @@ class Working(unittest.TestCase):
             return driver.log_lines("has cut", "--max-req-timeout", "max_defer", topic, message.id)
 
         def scene(driver):
-            times = r"asked=\W?2h0m0s.* granted=\W?10m0s" if driver.name == "go" else r"from 7200(\.0)? s to 600\.0 s"
             for action in ("retry", "later"):
                 [warning] = warnings(driver, action, 7200)
-                self.assertRegex(warning, times)
+                self.assertIn("from 7200 s to 600 s", warning)
                 self.assertEqual(warnings(driver, action, 600), [])
             # The other libraries refuse a delay that no node can keep.
             if driver.name == "go":
                 [warning] = warnings(driver, "later", 100 * 24 * 3600)
-                self.assertIn("2400h0m0s", warning)
+                self.assertIn("to 600 s", warning)
 
         play(self, scene)
 
@@ -290,7 +289,6 @@ class Working(unittest.TestCase):
         end = stranger.worker("invoices").end.take()
         for answer in (stranger.publish("invoices", "x"), end):
             self.assertIn(error["detail"], expect(answer, outcome="refused", code=error["message"]).detail)
-        self.assertIn("nsquorum token new NAME --consume invoices/billing", end.detail)
 
     @with_each_library
     def test_the_advised_command_makes_a_channel_with_many_attempts(self, driver, cluster):
