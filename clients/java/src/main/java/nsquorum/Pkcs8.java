@@ -1,7 +1,6 @@
 package nsquorum;
 
 import java.io.ByteArrayOutputStream;
-import java.math.BigInteger;
 import java.security.PublicKey;
 import java.util.Arrays;
 
@@ -28,21 +27,9 @@ final class Pkcs8 {
     /** An encoded public key is a sequence whose first element names the algorithm, with the curve of an EC key. */
     private static byte[] algorithm(PublicKey publicKey) {
         byte[] encoded = publicKey.getEncoded();
-        int start = contentStart(encoded, 0);
-        return Arrays.copyOfRange(encoded, start, contentStart(encoded, start) + contentLength(encoded, start));
-    }
-
-    private static int contentStart(byte[] encoded, int elementStart) {
-        int first = Byte.toUnsignedInt(encoded[elementStart + 1]);
-        return elementStart + 2 + Math.max(0, first - LONG_LENGTH);
-    }
-
-    private static int contentLength(byte[] encoded, int elementStart) {
-        int first = Byte.toUnsignedInt(encoded[elementStart + 1]);
-        if (first < LONG_LENGTH) {
-            return first;
-        }
-        return new BigInteger(1, encoded, elementStart + 2, first - LONG_LENGTH).intValueExact();
+        int start = 2 + Math.max(0, Byte.toUnsignedInt(encoded[1]) - LONG_LENGTH);
+        // The JDK takes only named curves, so this element is short: its length has one byte.
+        return Arrays.copyOfRange(encoded, start, start + 2 + encoded[start + 1]);
     }
 
     private static byte[] element(int tag, byte[] content) {
