@@ -1,20 +1,132 @@
-"""Carries steps out in an event loop."""
+"""Waits in an event loop."""
 
 import asyncio
+import contextlib
+import sys
 import time
+from collections.abc import AsyncIterator
+from typing import cast
 
-from ._async_connection import Connection, connect, timeout
-from ._http import NoResponse, Response, Send, Sleep, Steps, T
+from ._http import Response, Send
 from ._outcomes import Unavailable
-from ._pool import CONNECTIONS_MAX, Pool
+from ._settings import Node
+from ._transport import CONNECTIONS_MAX, RESET_ON_CLOSE, Connection, Transport, is_readable
+
+# Not `wait_for`, which can swallow a cancellation before Python 3.12.
+if sys.version_info >= (3, 11):
+    from asyncio import timeout
+else:
+    from async_timeout import timeout
+
+# How often a request looks whether its upload moves.
+UPLOAD_CHECK_S = 1
+# Gives the loop one more turn to read: it may have been blocked while the answer arrived.
+LAST_LOOK_S = 0.01
 
 
-class AsyncTransport:
+class AsyncConnection(Connection, asyncio.Protocol):
+    _tcp: asyncio.Transport
+    _stream: asyncio.Transport
+    """The same as `_tcp`, or TLS on top of it."""
+
+    def __init__(self, address: str) -> None:
+        super().__init__(address)
+        self._loop = asyncio.get_running_loop()
+        self._answer: asyncio.Future[Response | Exception] = self._loop.create_future()
+        self._failure: Exception | None = None
+        self._moved_at = 0.0
+        self._unsent_bytes = 0
+        self._watch: asyncio.TimerHandle | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._tcp = cast(asyncio.Transport, transport)
+        self._stream = self._tcp
+        transport.get_extra_info("socket").setsockopt(*RESET_ON_CLOSE)
+
+    async def prepare(self, node: Node, limit_s: float) -> None:
+        if not node.tls:
+            return
+        stream = None
+        if self.is_open():
+            async with timeout(limit_s):
+                stream = await self._loop.start_tls(self._tcp, self, node.tls.context(), server_hostname=node.host)
+        if stream is None:
+            raise ConnectionError("the connection was closed during the TLS handshake")
+        self._stream = stream
+
+    def is_open(self) -> bool:
+        if self._loop is not asyncio.get_running_loop() or self._failure or self._tcp.is_closing():
+            return False
+        # The loop may have had no turn to read since the latest answer.
+        return not is_readable(self._tcp.get_extra_info("socket").fileno())
+
+    async def exchange(self, send: Send) -> Response:
+        # The node may have closed a new connection already, for example over its certificate.
+        if self._failure:
+            raise self._failure
+        self._answer = self._loop.create_future()
+        self._stream.write(send.data)
+        self._moved_at = time.monotonic()
+        self._judge_silence(send, is_last_look=False)
+        try:
+            answer = await self._answer
+        finally:
+            if self._watch:
+                self._watch.cancel()
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+    def _judge_silence(self, send: Send, is_last_look: bool) -> None:
+        now = time.monotonic()
+        unsent_bytes = self._tcp.get_write_buffer_size()
+        if unsent_bytes < self._unsent_bytes:
+            self._moved_at = now
+        self._unsent_bytes = unsent_bytes
+        left_s = min(send.deadline, self._moved_at + send.silence_s) - now
+        if left_s > 0:
+            self._watch = self._loop.call_later(min(left_s, UPLOAD_CHECK_S), self._judge_silence, send, False)
+        elif is_last_look:
+            self._fail(TimeoutError("timed out"))
+        else:
+            self._watch = self._loop.call_later(LAST_LOOK_S, self._judge_silence, send, True)
+
+    def data_received(self, data: bytes) -> None:
+        if self._answer.done():
+            self._fail(ConnectionError("bytes came without a request"))
+            return
+        self._moved_at = time.monotonic()
+        try:
+            response = self._responses.feed(data)
+        except ConnectionError as error:
+            self._fail(error)
+            return
+        if response:
+            self._answer.set_result(response)
+
+    def eof_received(self) -> None:
+        self.connection_lost(None)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self._fail(error or ConnectionError("the connection was closed before the end of an answer"))
+
+    def _fail(self, error: Exception) -> None:
+        self._failure = self._failure or error
+        if not self._answer.done():
+            self._answer.set_result(error)
+
+    def close(self) -> None:
+        if not self._loop.is_closed():
+            self._stream.abort()
+
+
+class AsyncTransport(Transport):
     def __init__(self) -> None:
-        self._pool: Pool[Connection] = Pool()
+        super().__init__()
         self._turns = asyncio.Semaphore(CONNECTIONS_MAX)
 
-    async def run_in_turn(self, steps: Steps[T], deadline: float) -> T:
+    @contextlib.asynccontextmanager
+    async def turn(self, deadline: float) -> AsyncIterator[None]:
         """Keeps a `gather` of many thousand calls from opening a connection for each."""
         try:
             async with timeout(deadline - time.monotonic() if self._turns.locked() else None):
@@ -23,42 +135,19 @@ class AsyncTransport:
             detail = f"the time ran out behind {CONNECTIONS_MAX} other calls"
             raise Unavailable("NO_ANSWER", detail, may_be_stored=False) from None
         try:
-            return await self.run(steps)
+            yield
         finally:
             self._turns.release()
 
-    async def run(self, steps: Steps[T]) -> T:
-        try:
-            step = next(steps)
-            while True:
-                if isinstance(step, Sleep):
-                    await asyncio.sleep(step.seconds)
-                    step = next(steps)
-                else:
-                    step = steps.send(await self._send(step))
-        except StopIteration as end:
-            result: T = end.value
-            return result
-        finally:
-            steps.close()
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
 
-    async def _send(self, send: Send) -> Response | NoResponse:
-        try:
-            connection = self._pool.take(send.node) or await connect(send)
-        except (OSError, asyncio.TimeoutError) as error:
-            return NoResponse(error, was_sent=False)
-        send.address = connection.address
-        response = None
-        try:
-            response = await connection.exchange(send)
-            return response
-        except OSError as error:
-            return NoResponse(error, was_sent=True)
-        finally:
-            if response and response.keeps_connection:
-                self._pool.put(send.node, connection)
-            else:
-                connection.close()
+    async def _resolve(self, node: Node, limit_s: float) -> list[str]:
+        async with timeout(limit_s):
+            return await node.addresses.look_up_in_thread()
 
-    def close(self) -> None:
-        self._pool.close()
+    async def _connect_tcp(self, address: str, port: int, limit_s: float) -> AsyncConnection:
+        connection = AsyncConnection(address)
+        async with timeout(limit_s):
+            await asyncio.get_running_loop().create_connection(lambda: connection, address, port)
+        return connection

@@ -5,30 +5,30 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Generic, TypeVar
 
 from ._async_transport import AsyncTransport
-from ._blocking_transport import BlockingTransport
+from ._blocking_transport import BlockingTransport, run_blocking
 from ._channel import Channel
-from ._durations import Duration, seconds
+from ._cluster import Cluster
 from ._handling import Options
 from ._message import Message
 from ._outcomes import Published, PublishedBatch
 from ._publishing import Outgoing, publish, publish_batch
-from ._retries import Budget, Call, Cluster
+from ._retries import Budget, Call
 from ._settings import find_nodes
+from ._time import Duration, seconds
 from ._tls import File
+from ._transport import Transport
 from ._worker import AsyncWorker, Worker
 
 LEASE_S = 60
 
-Transport = TypeVar("Transport")
+OwnTransport = TypeVar("OwnTransport", bound=Transport)
+OwnWorker = TypeVar("OwnWorker", Worker, AsyncWorker)
+HandlerResult = TypeVar("HandlerResult")
 
 
-def options_of(concurrency: int, typed_reasons: bool, handler_timeout: Duration | None) -> Options:
-    handler_timeout_s = None if handler_timeout is None else seconds("handler_timeout", handler_timeout)
-    return Options(concurrency, typed_reasons, handler_timeout_s)
-
-
-class BaseClient(Generic[Transport]):
-    _transport_class: type[Transport]
+class BaseClient(Generic[OwnTransport, OwnWorker, HandlerResult]):
+    _transport_class: type[OwnTransport]
+    _worker_class: type[OwnWorker]
 
     def __init__(
         self,
@@ -54,15 +54,38 @@ class BaseClient(Generic[Transport]):
         self._budget = Budget()
         self._transport = self._transport_class()
 
+    def worker(
+        self,
+        topic: str,
+        channel: str,
+        handler: Callable[[Message], HandlerResult],
+        *,
+        concurrency: int = 1,
+        lease: Duration = LEASE_S,
+        client_id: str | None = None,
+        patient: bool = True,
+        typed_reasons: bool = True,
+        handler_timeout: Duration | None = None,
+    ) -> OwnWorker:
+        """Makes a worker for `run` or `start`. A handler finishes its message by returning, and fails it by raising.
+
+        A `patient` worker outlasts denials once it has been served.
+        `typed_reasons` adds an exception's type and root cause to the reason.
+        After `handler_timeout` a lease is not extended any more. A coroutine is then cancelled, but a thread goes on.
+        """
+        source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id, patient)
+        return self._worker_class(source, handler, Options(concurrency, typed_reasons, handler_timeout))
+
     def _call(self, timeout: Duration | None) -> Call:
         timeout_s = self._timeout_s if timeout is None else seconds("timeout", timeout)
-        return Call(self._cluster, self._budget, time.monotonic() + timeout_s)
+        return Call(self._cluster, self._transport, self._budget, time.monotonic() + timeout_s)
 
 
-class Client(BaseClient[BlockingTransport]):
+class Client(BaseClient[BlockingTransport, Worker, object]):
     """A client whose calls block. Share one among all threads."""
 
     _transport_class = BlockingTransport
+    _worker_class = Worker
 
     def publish(
         self,
@@ -78,8 +101,7 @@ class Client(BaseClient[BlockingTransport]):
         """Returns once the message is stored, or raises `Refused` or `Unavailable`."""
         call = self._call(timeout)
         message = Outgoing(body, dedup_key=dedup_key, order_key=order_key, delay=delay, headers=headers)
-        steps = publish(call, topic, message)
-        return self._transport.run(steps)
+        return run_blocking(publish(call, topic, message))
 
     def publish_batch(
         self,
@@ -92,31 +114,7 @@ class Client(BaseClient[BlockingTransport]):
     ) -> PublishedBatch:
         """Stores all messages in their order, or none. Raises as `publish` does."""
         call = self._call(timeout)
-        steps = publish_batch(call, topic, bodies, order_key, headers)
-        return self._transport.run(steps)
-
-    def worker(
-        self,
-        topic: str,
-        channel: str,
-        handler: Callable[[Message], object],
-        *,
-        concurrency: int = 1,
-        lease: Duration = LEASE_S,
-        client_id: str | None = None,
-        patient: bool = True,
-        typed_reasons: bool = True,
-        handler_timeout: Duration | None = None,
-    ) -> Worker:
-        """Makes a worker for `run` or `start`. A handler finishes its message by returning, and fails it by raising.
-
-        A `patient` worker outlasts denials once it has been served.
-        `typed_reasons` adds an exception's type and root cause to the reason.
-        After `handler_timeout` a lease is not extended any more. The handler's thread cannot be cancelled.
-        """
-        source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id, patient)
-        options = options_of(concurrency, typed_reasons, handler_timeout)
-        return Worker(source, handler, options)
+        return run_blocking(publish_batch(call, topic, bodies, order_key, headers))
 
     def close(self) -> None:
         """Closes the idle connections. Workers have their own."""
@@ -129,10 +127,11 @@ class Client(BaseClient[BlockingTransport]):
         self.close()
 
 
-class AsyncClient(BaseClient[AsyncTransport]):
+class AsyncClient(BaseClient[AsyncTransport, AsyncWorker, Awaitable[object]]):
     """A client for one event loop of asyncio. A publish that is cancelled may be stored."""
 
     _transport_class = AsyncTransport
+    _worker_class = AsyncWorker
 
     async def publish(
         self,
@@ -148,8 +147,8 @@ class AsyncClient(BaseClient[AsyncTransport]):
         """Returns once the message is stored, or raises `Refused` or `Unavailable`."""
         call = self._call(timeout)
         message = Outgoing(body, dedup_key=dedup_key, order_key=order_key, delay=delay, headers=headers)
-        steps = publish(call, topic, message)
-        return await self._transport.run_in_turn(steps, call.deadline)
+        async with self._transport.turn(call.deadline):
+            return await publish(call, topic, message)
 
     async def publish_batch(
         self,
@@ -162,31 +161,8 @@ class AsyncClient(BaseClient[AsyncTransport]):
     ) -> PublishedBatch:
         """Stores all messages in their order, or none. Raises as `publish` does."""
         call = self._call(timeout)
-        steps = publish_batch(call, topic, bodies, order_key, headers)
-        return await self._transport.run_in_turn(steps, call.deadline)
-
-    def worker(
-        self,
-        topic: str,
-        channel: str,
-        handler: Callable[[Message], Awaitable[object]],
-        *,
-        concurrency: int = 1,
-        lease: Duration = LEASE_S,
-        client_id: str | None = None,
-        patient: bool = True,
-        typed_reasons: bool = True,
-        handler_timeout: Duration | None = None,
-    ) -> AsyncWorker:
-        """Makes a worker for `run` or `start`. A handler finishes its message by returning, and fails it by raising.
-
-        A `patient` worker outlasts denials once it has been served.
-        `typed_reasons` adds an exception's type and root cause to the reason.
-        After `handler_timeout` a handler is cancelled, and its lease is not extended any more.
-        """
-        source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id, patient)
-        options = options_of(concurrency, typed_reasons, handler_timeout)
-        return AsyncWorker(source, handler, options)
+        async with self._transport.turn(call.deadline):
+            return await publish_batch(call, topic, bodies, order_key, headers)
 
     async def close(self) -> None:
         """Closes the idle connections. Workers have their own."""

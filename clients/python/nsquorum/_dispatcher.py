@@ -6,12 +6,10 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-from ._async_transport import AsyncTransport
 from ._channel import ITEMS_MAX, Channel
-from ._handling import CANCELLED_BY_CLOSE, Handling, Options
+from ._handling import CANCELLED_BY_CLOSE, Handling
 from ._health import Health
-from ._http import Steps
-from ._job import Identity, Job, Settlement
+from ._job import Identity, Job, Settlement, identity_of
 from ._message import Message
 from ._outcomes import Refused, Stuck
 
@@ -21,27 +19,24 @@ WAIT_MAX_S = 0.2
 
 
 class Dispatcher:
-    def __init__(
-        self, channel: Channel, handler: Callable[[Message], object], options: Options, can_cancel: bool
-    ) -> None:
+    def __init__(self, channel: Channel, handling: Handling) -> None:
         self.name = channel.full_name
         # The error that has ended the worker, or is about to.
         self.fatal: BaseException | None = None
         self._channel = channel
-        self._concurrency = options.concurrency
-        self._handling = Handling(channel, handler, options, can_cancel)
-        self._transport = AsyncTransport()
+        self._concurrency = handling.options.concurrency
+        self._handling = handling
         # A message is held until it is settled, which bounds the queues.
         self._held: set[Job] = set()
         self._waiting: deque[Job] = deque()
         self._running: set[Job] = set()
         self._newest: dict[Identity, Job] = {}
-        # The room that polls have asked messages for.
+        # How many messages the open polls have asked for.
+        self._asked = 0
+        # The room for those, less what the same polls' results will free.
         self._reserved = 0
         self._changed = asyncio.Event()
-        # Apart, because a node that has no room for a retry fails the whole request.
-        self._succeeded: asyncio.Queue[Settlement] = asyncio.Queue()
-        self._failed: asyncio.Queue[Settlement] = asyncio.Queue()
+        self._results: asyncio.Queue[Settlement] = asyncio.Queue()
         self._has_begun = False
         self._is_stopping = False
         self._has_ended = False
@@ -67,7 +62,7 @@ class Dispatcher:
             # A job of its own, so that the worker ends only after both this settlement and the handler.
             given_back = Job(job.message)
             self._held.add(given_back)
-            self._failed.put_nowait(Settlement(given_back, "later", CANCELLED_BY_CLOSE, self._channel.lease_s))
+            self._results.put_nowait(Settlement(given_back, "later", CANCELLED_BY_CLOSE, self._channel.lease_s))
         return len(jobs)
 
     def health(self) -> Health:
@@ -88,7 +83,7 @@ class Dispatcher:
     async def work(self) -> None:
         """Leaves its error in `fatal`, because a task that raises SystemExit would end the event loop."""
         self._context = contextvars.copy_context()
-        loops = [self._receive(), self._extend(), self._watch(), self._settle_successes(), self._settle_failures()]
+        loops = [self._receive(), self._extend(), self._watch(), self._settle()]
         tasks = [asyncio.create_task(loop) for loop in loops]
         try:
             ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -104,7 +99,7 @@ class Dispatcher:
             # In Python 3.10, a timeout can swallow a cancellation of the same moment.
             while cancelled := [task for task in tasks if task.cancel()]:
                 await asyncio.wait(cancelled, timeout=CHECK_S)
-            self._transport.close()
+            self._channel.transport.close()
 
     def _is_ending(self) -> bool:
         return self._is_stopping or self.fatal is not None
@@ -122,27 +117,37 @@ class Dispatcher:
             while not self._is_stopping:
                 count = min(self._room(), ITEMS_MAX)
                 if count > 0:
-                    await self._poll(self._channel.receive(count, lambda: self._is_stopping), count, [])
+                    await self._poll(count, [])
                 else:
                     await self._until_changed()
         except Refused as refusal:
             self.fatal = refusal
         while self._held:
             await self._until_changed()
-        await self._transport.run(self._channel.report_unanswered())
+        await self._channel.report_unanswered()
 
-    async def _poll(self, steps: Steps[list[Message]], reserved: int, settlements: list[Settlement]) -> None:
+    async def _poll(self, count: int, settlements: list[Settlement]) -> None:
+        def is_ahead() -> bool:
+            asked_by_others = self._asked - count
+            return len(self._running) + len(self._waiting) + asked_by_others >= self._concurrency
+
+        reserved = max(count - len(settlements), 0)
+        self._asked += count
         self._reserved += reserved
         try:
-            messages = await self._transport.run(steps)
+            if settlements:
+                messages = await self._channel.settle_and_receive(settlements, count, is_ahead)
+            else:
+                messages = await self._channel.receive(count, is_ahead, lambda: self._is_stopping)
         finally:
+            self._asked -= count
             self._reserved -= reserved
         self._release(settlements)
         for message in messages:
             self._take(message)
 
     def _take(self, message: Message) -> None:
-        identity = Identity.of(message)
+        identity = identity_of(message)
         known = self._newest.get(identity)
         if known in self._running and not known.is_cancelled and not known.message._lease.is_loss_seen:
             known.message._adopt(message)
@@ -153,24 +158,20 @@ class Dispatcher:
         job = Job(message)
         self._held.add(job)
         self._newest[identity] = job
-        if len(self._running) < self._concurrency:
-            self._start(job)
-        else:
-            self._waiting.append(job)
-
-    def _start(self, job: Job) -> None:
-        self._running.add(job)
-        # Otherwise a handler would inherit the context variables of the handler that has made room for it.
-        job.task = self._context.run(asyncio.create_task, self._handle(job))
+        self._waiting.append(job)
+        self._start_next()
 
     def _start_next(self) -> None:
-        if self._waiting:
-            self._start(self._waiting.popleft())
+        if self._waiting and len(self._running) < self._concurrency:
+            job = self._waiting.popleft()
+            self._running.add(job)
+            # Otherwise a handler would inherit the context variables of the handler that has made room for it.
+            job.task = self._context.run(asyncio.create_task, self._handle(job))
 
     def _return_waiting(self) -> None:
         """Those that have waited too long, or all if the worker ends."""
         while self._waiting and (self._is_ending() or time.monotonic() >= self._waiting[0].arrived_at + WAIT_MAX_S):
-            self._succeeded.put_nowait(Settlement(self._waiting.popleft(), "return"))
+            self._results.put_nowait(Settlement(self._waiting.popleft(), "return"))
             self._channel.pace.note_stall(self._concurrency)
 
     async def _handle(self, job: Job) -> None:
@@ -181,10 +182,8 @@ class Dispatcher:
         self._running.remove(job)
         if job.is_given_back:
             self._release([settlement])
-        elif settlement.action in ("finish", "return"):
-            self._succeeded.put_nowait(settlement)
         else:
-            self._failed.put_nowait(settlement)
+            self._results.put_nowait(settlement)
         if self._handling.fatal:
             self.fatal = self._handling.fatal
             self.stop()
@@ -193,33 +192,28 @@ class Dispatcher:
     def _release(self, settlements: list[Settlement]) -> None:
         for settlement in settlements:
             self._held.remove(settlement.job)
-            identity = Identity.of(settlement.job.message)
+            identity = identity_of(settlement.job.message)
             if self._newest.get(identity) is settlement.job:
                 del self._newest[identity]
         self._changed.set()
 
-    async def _settle_successes(self) -> None:
+    async def _settle(self) -> None:
         while True:
-            settlements = await next_batch(self._succeeded)
+            settlements = [await self._results.get()]
+            while not self._results.empty() and len(settlements) < ITEMS_MAX:
+                settlements.append(self._results.get_nowait())
             count = min(self._room() + len(settlements), ITEMS_MAX)
             if count > 0 and self._may_receive_with(settlements):
-                steps = self._channel.finish_and_receive(settlements, count)
-                await self._poll(steps, max(count - len(settlements), 0), settlements)
+                await self._poll(count, settlements)
             else:
-                await self._settle(settlements)
+                await self._channel.settle(settlements)
+                self._release(settlements)
 
     def _may_receive_with(self, settlements: list[Settlement]) -> bool:
         if self._is_ending() or not self._channel.takes_results_with_polls:
             return False
-        return all(settlement.action == "finish" for settlement in settlements)
-
-    async def _settle_failures(self) -> None:
-        while True:
-            await self._settle(await next_batch(self._failed))
-
-    async def _settle(self, settlements: list[Settlement]) -> None:
-        await self._transport.run(self._channel.settle(settlements))
-        self._release(settlements)
+        # The poll would take a returned message again.
+        return all(settlement.action != "return" for settlement in settlements)
 
     async def _extend(self) -> None:
         while True:
@@ -228,7 +222,7 @@ class Dispatcher:
             leases = [job.message._lease for job in self._held if not job.is_overdue]
             due = [lease for lease in leases if lease.extend_at <= now]
             for first in range(0, len(due), ITEMS_MAX):
-                await self._transport.run(self._channel.extend(due[first : first + ITEMS_MAX]))
+                await self._channel.extend(due[first : first + ITEMS_MAX])
 
     async def _watch(self) -> None:
         """Apart from `_extend`, which may be waiting for a node."""
@@ -245,16 +239,9 @@ class Dispatcher:
 
     def _is_blocked_for_good(self) -> bool:
         """Whether overdue handlers keep the worker from working, or from ending."""
-        if self._is_ending() and self._held and self._reserved == 0:
+        if self._is_ending() and self._held and self._asked == 0:
             return all(map(self._is_overdue_by_a_lease, self._held))
         return self._is_every_place(self._is_overdue_by_a_lease)
 
     def _is_overdue_by_a_lease(self, job: Job) -> bool:
         return job in self._running and time.monotonic() >= job.overdue_at + self._channel.lease_s
-
-
-async def next_batch(ready: asyncio.Queue[Settlement]) -> list[Settlement]:
-    settlements = [await ready.get()]
-    while not ready.empty() and len(settlements) < ITEMS_MAX:
-        settlements.append(ready.get_nowait())
-    return settlements

@@ -1,36 +1,34 @@
 """What a failed attempt proves."""
 
+import contextlib
 import enum
 import json
 import re
 import ssl
+from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any
 
-from ._durations import retry_after_seconds
-from ._http import NoResponse, Request, Response
+from ._answers import MALFORMED, optional, typed
+from ._http import Request, Response, T
+from ._time import retry_after_seconds
 
-# Another address would answer the same, but only for a while.
-CLUSTER_WIDE_CODES = {"DUPLICATE_IN_FLIGHT", "TOO_MANY_DEFERRED", "TOO_MANY_TOPICS", "TOPIC_FULL"}
-# After any other 5xx, the message may be stored.
-NOT_STORED_CODES = CLUSTER_WIDE_CODES | {
-    "AUTH_FAILED",
-    "DISK_FULL",
-    "NO_MEMORY_FOR_TOPIC",
-    "RECOVERING",
-    "RESTORING",
-    "TOO_MANY_NEW_TOPICS",
-    "TOPIC_STOPPED",
-}
 CERTIFICATE_ERROR = re.compile(r"CERTIFICATE|UNKNOWN_CA")
 
 
 class Kind(enum.Enum):
     REFUSED = enum.auto()
-    """Every node would refuse the request."""
+    """No retry helps."""
     DENIED = enum.auto()
     """A token or certificate is wrong, perhaps only at this node."""
-    NOT_STORED = enum.auto()
-    UNKNOWN = enum.auto()
+    OTHER_CLUSTER = enum.auto()
+    LATER = enum.auto()
+    """Every node would answer the same for now, so the address is not to blame."""
+    ELSEWHERE = enum.auto()
+    """Another address may help."""
+
+
+KIND_OF_RETRY = {"never": Kind.REFUSED, "later": Kind.LATER}
 
 
 @dataclass
@@ -38,13 +36,9 @@ class Failure:
     kind: Kind
     code: str
     detail: str
+    may_have_stored: bool = False
     retry_after_s: float = 0
-
-    def is_answer_of_node(self) -> bool:
-        return self.code not in ("NO_ANSWER", "UNEXPECTED_ANSWER", "BAD_CERTIFICATE")
-
-    def blames_address(self) -> bool:
-        return self.kind is not Kind.REFUSED and self.code not in CLUSTER_WIDE_CODES
+    is_answer_of_node: bool = False
 
 
 def is_from_node(response: Response) -> bool:
@@ -52,13 +46,20 @@ def is_from_node(response: Response) -> bool:
     return "x-nsq-content-type" in response.headers
 
 
-def of_silence(silence: NoResponse) -> Failure:
-    detail = str(silence.error)
+def of_silence(error: Exception, was_sent: bool) -> Failure:
+    detail = str(error)
     if not detail:
-        detail = "the connection was closed" if isinstance(silence.error, ConnectionError) else "timed out"
-    if isinstance(silence.error, ssl.SSLError) and CERTIFICATE_ERROR.search(detail):
+        detail = "the connection was closed" if isinstance(error, ConnectionError) else "timed out"
+    if isinstance(error, ssl.SSLError) and CERTIFICATE_ERROR.search(detail):
         return Failure(Kind.DENIED, "BAD_CERTIFICATE", detail)
-    return Failure(Kind.UNKNOWN if silence.was_sent else Kind.NOT_STORED, "NO_ANSWER", detail)
+    return Failure(Kind.ELSEWHERE, "NO_ANSWER", detail, may_have_stored=was_sent)
+
+
+def result_of(request: Request, response: Response, read: Callable[[Any], T]) -> T | Failure:
+    if response.status == 200 and is_from_node(response):
+        with contextlib.suppress(*MALFORMED):
+            return read(json.loads(response.body))
+    return of_response(request, response)
 
 
 def of_response(request: Request, response: Response) -> Failure:
@@ -68,20 +69,29 @@ def of_response(request: Request, response: Response) -> Failure:
     if response.status == 413 and request.path == "/publish" and not is_from_node(response):
         return Failure(Kind.REFUSED, "BODY_TOO_BIG", "a proxy has refused the size of the request")
     retry_after_s = retry_after_seconds(response.headers.get("retry-after", ""))
-    try:
-        error = json.loads(response.body)
-    except ValueError:
-        error = None
-    if not is_from_node(response) or not isinstance(error, dict) or "message" not in error:
+    refusal = refusal_in(response)
+    if not refusal:
         detail = f"status {response.status} is not a node's answer: {bytes(response.body[:200])!r}"
-        return Failure(Kind.UNKNOWN, "UNEXPECTED_ANSWER", detail, retry_after_s)
-    code = str(error["message"])
-    if response.status in (401, 403):
-        kind = Kind.DENIED
-    elif 400 <= response.status < 500 or code == "CALL_FORGOTTEN":
-        kind = Kind.REFUSED
-    elif code in NOT_STORED_CODES:
-        kind = Kind.NOT_STORED
-    else:
-        kind = Kind.UNKNOWN
-    return Failure(kind, code, error.get("detail", f"status {response.status}"), retry_after_s)
+        return Failure(Kind.ELSEWHERE, "UNEXPECTED_ANSWER", detail, may_have_stored=True, retry_after_s=retry_after_s)
+    code, detail = refusal
+    may_have_stored = response.status >= 500 and response.headers.get("x-nsq-may-have-stored") != "false"
+    return Failure(kind_of(response), code, detail, may_have_stored, retry_after_s, is_answer_of_node=True)
+
+
+def refusal_in(response: Response) -> tuple[str, str] | None:
+    """The code and the detail, if the response is a node's refusal."""
+    if response.status >= 400 and is_from_node(response):
+        with contextlib.suppress(*MALFORMED):
+            error = json.loads(response.body)
+            return typed(error["message"], str), optional(error.get("detail"), str) or f"status {response.status}"
+    return None
+
+
+def kind_of(refusal: Response) -> Kind:
+    if refusal.status in (401, 403):
+        return Kind.DENIED
+    if refusal.status == 421:
+        return Kind.OTHER_CLUSTER
+    if refusal.status < 500:
+        return Kind.REFUSED
+    return KIND_OF_RETRY.get(refusal.headers.get("x-nsq-retry", ""), Kind.ELSEWHERE)

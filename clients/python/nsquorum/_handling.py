@@ -8,13 +8,13 @@ import sys
 import time
 from collections.abc import AsyncGenerator, Callable, Generator
 from concurrent.futures import Future
-from dataclasses import dataclass
 
 from . import _tracing
 from ._channel import Channel
 from ._job import Job, Settlement
-from ._message import Bury, Later, LeaseEnded, Message, Retry
+from ._message import Bury, Later, Message, Retry
 from ._reasons import plain_reason, typed_reason
+from ._time import Duration, seconds
 
 log = logging.getLogger("nsquorum")
 
@@ -25,15 +25,17 @@ class NotStarted(RuntimeError):
     """Python starts no handler's thread, for example because the main thread has ended."""
 
 
-@dataclass(frozen=True)
-class Options:
-    concurrency: int
-    has_typed_reasons: bool
-    handler_timeout_s: float | None
+class LeaseEnded(Exception):
+    """A lease has ended while its message waited for a handler's thread."""
 
-    def __post_init__(self) -> None:
-        if self.concurrency < 1:
-            raise ValueError(f"concurrency must be at least 1, not {self.concurrency}")
+
+class Options:
+    def __init__(self, concurrency: int, has_typed_reasons: bool, handler_timeout: Duration | None) -> None:
+        self.concurrency = concurrency
+        self.has_typed_reasons = has_typed_reasons
+        self.handler_timeout_s = None if handler_timeout is None else seconds("handler_timeout", handler_timeout)
+        if concurrency < 1:
+            raise ValueError(f"concurrency must be at least 1, not {concurrency}")
         if self.handler_timeout_s == 0:
             raise ValueError("handler_timeout must be more than 0 seconds, or None for no limit")
 
@@ -46,12 +48,12 @@ class Handling:
         self.fatal: BaseException | None = None
         self._channel = channel
         self._handler = handler
-        self._options = options
+        self.options = options
         self._can_cancel = can_cancel
 
     async def run(self, job: Job) -> Settlement:
         channel = self._channel
-        node = channel.cluster.first_for(channel.topic)
+        node = channel.cluster.routes.first_for(channel.topic)
         try:
             with _tracing.processing(channel.topic, channel.name, job.message, node):
                 await self._call_handler(job)
@@ -71,14 +73,14 @@ class Handling:
             # Such as SystemExit.
             if not isinstance(error, Exception | asyncio.CancelledError):
                 self.fatal = error
-            reason = typed_reason(error) if self._options.has_typed_reasons else plain_reason(error)
+            reason = typed_reason(error) if self.options.has_typed_reasons else plain_reason(error)
             return Settlement(job, "retry", reason)
         return Settlement(job, "finish")
 
     async def _call_handler(self, job: Job) -> None:
         job.began_at = time.monotonic()
-        if self._options.handler_timeout_s is not None:
-            job.overdue_at = job.began_at + self._options.handler_timeout_s
+        if self.options.handler_timeout_s is not None:
+            job.overdue_at = job.began_at + self.options.handler_timeout_s
         try:
             result = self._handler(job.message)
             if inspect.isawaitable(result):
@@ -101,7 +103,7 @@ class Handling:
         if job.is_given_back:
             return TimeoutError(CANCELLED_BY_CLOSE)
         return TimeoutError(
-            f"the handler was cancelled after its handler_timeout of {self._options.handler_timeout_s} s"
+            f"the handler was cancelled after its handler_timeout of {self.options.handler_timeout_s} s"
         )
 
     def watch(self, job: Job) -> None:

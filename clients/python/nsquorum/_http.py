@@ -1,23 +1,20 @@
-"""Requests and responses, without sockets.
+"""Requests and responses, without sockets."""
 
-The rules of the library are generators of `Steps`, which a blocking or an asyncio transport carries out. A transport
-never repeats a request and follows no redirect, so the rules know of every attempt that may have stored a message.
-"""
-
-import time
-from collections.abc import Generator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 from urllib.parse import quote
 
 import httptools
 
-from ._durations import SECONDS_MAX, milliseconds
 from ._settings import Node
+from ._time import SECONDS_MAX, milliseconds
 
 # Far above an answer of /receive, also with a raised --max-msg-size.
 RESPONSE_BYTES_MAX = 256 << 20
 CALL_ID_BYTES = 16
+
+T = TypeVar("T")
 
 
 def encode_query(query: Mapping[str, str]) -> str:
@@ -29,6 +26,7 @@ class Request:
     path: str
     query: Mapping[str, str]
     body: bytes = b""
+    headers: Mapping[str, str] = field(default_factory=dict)
     wait_s: float = 0
     """How long a healthy node may hold the request."""
     method: str = "POST"
@@ -44,7 +42,7 @@ class Request:
         head = f"{self.method} {self.path}?{encode_query(self.query)} HTTP/1.1\r\nHost: {node.authority}\r\n"
         if node.token.text:
             head += f"Authorization: Bearer {node.token.text}\r\n"
-        for name, value in headers.items():
+        for name, value in {**self.headers, **headers}.items():
             head += f"{name}: {value}\r\n"
         head += f"User-Agent: nsquorum-python\r\nContent-Length: {len(self.body)}\r\n\r\n"
         return head.encode() + self.body
@@ -104,12 +102,6 @@ class ResponseReader:
 
 
 @dataclass
-class NoResponse:
-    error: Exception
-    was_sent: bool
-
-
-@dataclass
 class Send:
     node: Node
     data: bytes = field(repr=False)
@@ -119,15 +111,3 @@ class Send:
     """How long no byte may move."""
     address: str | None = None
     """The transport notes here which of the node's addresses it waits for."""
-
-    def connect_deadline(self) -> float:
-        return min(self.deadline, time.monotonic() + self.silence_s)
-
-
-@dataclass
-class Sleep:
-    seconds: float
-
-
-T = TypeVar("T")
-Steps = Generator[Send | Sleep, Response | NoResponse | None, T]

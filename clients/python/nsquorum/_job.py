@@ -11,18 +11,12 @@ from ._message import Message
 # After this time, a handler without a handler_timeout counts as hung, although its lease may last for hours.
 HUNG_AFTER_S = 15 * 60
 
+Identity = tuple[str, datetime | None, bytes]
 
-@dataclass(frozen=True)
-class Identity:
+
+def identity_of(message: Message) -> Identity:
     """What all deliveries of a message share. The id alone is not enough, because another cluster reuses it."""
-
-    id: str
-    timestamp: datetime | None
-    body: bytes
-
-    @staticmethod
-    def of(message: Message) -> "Identity":
-        return Identity(message.id, message.timestamp, message.body)
+    return message.id, message.timestamp, message.body
 
 
 @dataclass(eq=False)

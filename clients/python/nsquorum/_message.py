@@ -6,8 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
-from ._clock import lease_clock
-from ._durations import Duration, retry_after_seconds, seconds
+from ._time import Duration, lease_clock, retry_after_seconds, seconds
 
 
 @dataclass(eq=False)
@@ -23,16 +22,6 @@ class Lease:
 
     def has_ended(self) -> bool:
         return lease_clock() >= self.ends_at
-
-    def adopt(self, newer: "Lease") -> None:
-        self.receipt = newer.receipt
-        self.ends_at = newer.ends_at
-        self.extend_at = newer.extend_at
-        self.is_end_final = newer.is_end_final
-
-
-class LeaseEnded(Exception):
-    """A lease has ended while its message waited for a handler's thread."""
 
 
 class Headers(dict[str, str]):
@@ -81,7 +70,11 @@ class Message:
         return is_lost
 
     def _adopt(self, repeated: "Message") -> None:
-        self._lease.adopt(repeated._lease)
+        """In place, because the handler's thread may be noting that it has seen a loss."""
+        self._lease.receipt = repeated._lease.receipt
+        self._lease.ends_at = repeated._lease.ends_at
+        self._lease.extend_at = repeated._lease.extend_at
+        self._lease.is_end_final = repeated._lease.is_end_final
         object.__setattr__(self, "is_last_attempt", repeated.is_last_attempt)
 
 

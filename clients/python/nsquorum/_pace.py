@@ -11,7 +11,7 @@ HANDLER_MIN_S = 1e-6
 
 class Pace:
     def __init__(self) -> None:
-        # What the latest answer with messages has said.
+        # What the latest answer to a poll has said.
         self.is_allowed = False
         # Each is 0 until it is known.
         self._round_trip_s = 0.0

@@ -3,12 +3,11 @@
 import ipaddress
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from ._addresses import Addresses
-from ._resolver import Resolver
 from ._tls import File, Tls
 from ._token import Token
 
@@ -23,8 +22,7 @@ class Node:
     authority: str
     tls: Tls | None
     token: Token
-    addresses: Addresses = field(default_factory=Addresses)
-    resolver: Resolver = field(default_factory=Resolver)
+    addresses: Addresses
 
 
 def find_nodes(
@@ -86,4 +84,5 @@ def parse_node(server: str, tls: Tls | None, token: Token) -> Node:
         authority=url.netloc,
         tls=tls if url.scheme == "https" else None,
         token=token,
+        addresses=Addresses(url.hostname),
     )

@@ -41,18 +41,18 @@ def type_name(error: Exception) -> str:
 
 @contextmanager
 def sending(topic: str, call: Call, batch_count: int | None) -> Iterator[dict[str, str]]:
-    """Gives the headers that carry the span's context."""
-    headers: dict[str, str] = {}
+    """Gives the HTTP headers that carry the span's context. The node adds that to the messages."""
     if not IS_INSTALLED:
-        yield headers
+        yield {}
         return
-    attributes = attributes_of("send", topic, call.cluster.preferred)
+    attributes = attributes_of("send", topic, call.cluster.routes.preferred)
     if batch_count is not None:
         attributes["messaging.batch.message_count"] = batch_count
     with TRACER.start_as_current_span(f"send {topic}", kind=trace.SpanKind.PRODUCER, attributes=attributes) as span:
-        PROPAGATOR.inject(headers)
+        context: dict[str, str] = {}
+        PROPAGATOR.inject(context)
         try:
-            yield headers
+            yield {f"X-NSQ-{name.capitalize()}": value for name, value in context.items() if value}
         except Exception as error:
             span.set_attribute("error.type", error.code if isinstance(error, Error) else type_name(error))
             raise

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextvars
-import functools
 import inspect
 import logging
 import sys
@@ -11,15 +10,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from ._channel import Channel
-from ._daemon_threads import THREAD_NAME, DaemonThreads
 from ._dispatcher import Dispatcher
-from ._durations import Duration, seconds
-from ._ends import End, Ends
-from ._handling import NotStarted, Options
+from ._handling import Handling, Options
 from ._health import Health
 from ._message import Message
 from ._outcomes import Stuck
 from ._signals import stopping_on_signals
+from ._threads import THREAD_NAME, ThreadedHandler
+from ._time import Duration, seconds
 
 log = logging.getLogger("nsquorum")
 
@@ -57,7 +55,7 @@ class AsyncWorker(BaseWorker):
     """Runs a coroutine for each message. `AsyncClient.worker` makes one."""
 
     def __init__(self, channel: Channel, handler: Callable[[Message], object], options: Options) -> None:
-        self._dispatcher = Dispatcher(channel, handler, options, can_cancel=True)
+        self._dispatcher = Dispatcher(channel, Handling(channel, handler, options, can_cancel=True))
         self._task: asyncio.Task[None] | None = None
 
     async def run(self) -> None:
@@ -80,7 +78,8 @@ class AsyncWorker(BaseWorker):
         """Works in a task of the running event loop, and leaves signals alone. Logs the error that `run` raises."""
         loop = asyncio.get_running_loop()
         self._dispatcher.begin()
-        self._task = loop.create_task(self._work_in_background())
+        self._task = loop.create_task(self._dispatcher.work())
+        self._task.add_done_callback(lambda _: self._log_fatal())
 
     async def close(self, timeout: Duration = CLOSE_TIMEOUT_S) -> None:
         """Stops, and waits for the running handlers and their results.
@@ -100,10 +99,6 @@ class AsyncWorker(BaseWorker):
         else:
             self._log_unfinished(timeout_s)
 
-    async def _work_in_background(self) -> None:
-        await self._dispatcher.work()
-        self._log_fatal()
-
 
 class Worker(BaseWorker):
     """Runs a function for each message, in threads. `Client.worker` makes one."""
@@ -111,10 +106,9 @@ class Worker(BaseWorker):
     def __init__(self, channel: Channel, handler: Callable[[Message], object], options: Options) -> None:
         if inspect.iscoroutinefunction(handler):
             raise TypeError("the handler is a coroutine function: use AsyncClient")
-        self._ends = Ends(handler)
+        self._handler = ThreadedHandler(handler, options.concurrency)
         self._options = options
-        self._dispatcher = Dispatcher(channel, self._handle_in_thread, options, can_cancel=False)
-        self._threads: DaemonThreads | ThreadPoolExecutor = DaemonThreads(options.concurrency)
+        self._dispatcher = Dispatcher(channel, Handling(channel, self._handler, options, can_cancel=False))
         self._is_idle = threading.Event()
         self._is_idle.set()
 
@@ -123,7 +117,7 @@ class Worker(BaseWorker):
         self._begin()
         # Without a timeout, no handler is ever abandoned, not even by the exit of the main thread.
         if self._options.handler_timeout_s is None:
-            self._threads = ThreadPoolExecutor(self._options.concurrency, thread_name_prefix=THREAD_NAME)
+            self._handler.threads = ThreadPoolExecutor(self._options.concurrency, thread_name_prefix=THREAD_NAME)
         with stopping_on_signals(self.stop):
             self._work()
         self._raise_fatal()
@@ -155,20 +149,9 @@ class Worker(BaseWorker):
         except Exception as error:
             self._dispatcher.fatal = error
         finally:
-            self._threads.shutdown()
+            self._handler.threads.shutdown()
             self._is_idle.set()
 
     def _work_in_background(self) -> None:
         self._work()
         self._log_fatal()
-
-    async def _handle_in_thread(self, message: Message) -> object:
-        ended: asyncio.Future[End] = asyncio.get_running_loop().create_future()
-        try:
-            self._threads.submit(functools.partial(contextvars.copy_context().run, self._ends.handle, message, ended))
-        except RuntimeError as error:
-            raise NotStarted(f"cannot start a handler: {error}") from error
-        result, failure = await ended
-        if failure is not None:
-            raise failure
-        return result

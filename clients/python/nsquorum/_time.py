@@ -1,8 +1,9 @@
-"""Durations as callers give them."""
+"""Durations as callers give them, and the clock by which leases end."""
 
 import contextlib
 import math
 import re
+import sys
 import time
 from datetime import timedelta
 from email.utils import mktime_tz, parsedate_tz
@@ -10,6 +11,13 @@ from email.utils import mktime_tz, parsedate_tz
 Duration = float | timedelta
 # The server counts milliseconds in 32 bits.
 SECONDS_MAX = (2**32 - 1) // 1000
+
+
+def lease_clock() -> float:
+    """Seconds that also pass while the machine sleeps, unlike those of `time.monotonic`."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    return time.time()
 
 
 def seconds(name: str, duration: Duration) -> float:

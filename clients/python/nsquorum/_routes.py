@@ -1,9 +1,10 @@
-"""Which address a topic's requests go to first, for a client with `prefer_leader`."""
+"""Which address a topic's requests go to first."""
 
 import math
 import time
 from dataclasses import dataclass, field
 
+from ._http import Response
 from ._settings import Node
 
 # A full table is cleared, and each topic searches again.
@@ -23,29 +24,38 @@ class Search:
     is_probing: bool = False
 
 
-class Leaders:
-    """Moves each topic from address to address, until one answers without X-NSQ-Not-Leader.
+class Routes:
+    """With `prefer_leader`, moves each topic from address to address, until one answers without X-NSQ-Not-Leader.
 
     It has no lock, because a signal handler may publish between any two steps. A race costs at most a detour.
     """
 
-    def __init__(self, nodes: list[Node]) -> None:
+    def __init__(self, nodes: list[Node], prefer_leader: bool) -> None:
+        # For each topic that has no search.
+        self.preferred = nodes[0]
         self._nodes = nodes
+        self._prefers_leader = prefer_leader
         self._searches: dict[str, Search] = {}
         self._skipped_until: dict[Node, float] = {}
 
-    def node_of(self, topic: str) -> Node | None:
+    def first_for(self, topic: str) -> Node:
         search = self._searches.get(topic)
-        return search.node if search else None
+        return search.node if search else self.preferred
 
-    def note_answer(self, topic: str, node: Node, *, is_led_elsewhere: bool, is_retry: bool) -> None:
-        search = self._search_of(topic, node)
+    def note_answer(self, topic: str, node: Node, response: Response, is_retry: bool) -> None:
+        if is_retry:
+            self.preferred = node
+        if not self._prefers_leader:
+            return
+        if topic not in self._searches and len(self._searches) >= TOPICS_MAX:
+            self._searches.clear()
+        search = self._searches.setdefault(topic, Search(node))
         if is_retry:
             search.node = node
         # A concurrent request has already moved the topic on.
         if search.node is not node:
             return
-        if not is_led_elsewhere:
+        if response.headers.get("x-nsq-not-leader") != "true":
             search.not_leaders.clear()
         elif time.monotonic() >= search.paused_until:
             search.not_leaders.add(node)
@@ -75,22 +85,20 @@ class Leaders:
     def skip(self, node: Node) -> None:
         """All topics leave the address, so that they do not each wait for a hanging node."""
         self._skipped_until[node] = time.monotonic() + SKIP_S
-        others = self._usable_after(node) or self._after(node)
+        successor = (self._usable_after(node) or self.after(node))[0]
         for search in self._searches.copy().values():
-            if others and search.node is node:
-                search.node = others[0]
+            if search.node is node:
+                search.node = successor
 
-    def _search_of(self, topic: str, node: Node) -> Search:
-        if search := self._searches.get(topic):
-            return search
-        if len(self._searches) >= TOPICS_MAX:
-            self._searches.clear()
-        return self._searches.setdefault(topic, Search(node))
+    def leave(self, node: Node) -> None:
+        if self.preferred is node:
+            self.preferred = self.after(node)[0]
 
-    def _after(self, node: Node) -> list[Node]:
-        index = self._nodes.index(node)
-        return self._nodes[index + 1 :] + self._nodes[:index]
+    def after(self, node: Node) -> list[Node]:
+        """All addresses in turn, with this one last."""
+        following = self._nodes.index(node) + 1
+        return self._nodes[following:] + self._nodes[:following]
 
     def _usable_after(self, node: Node) -> list[Node]:
         now = time.monotonic()
-        return [other for other in self._after(node) if now >= self._skipped_until.get(other, now)]
+        return [other for other in self.after(node) if now >= self._skipped_until.get(other, now)]
