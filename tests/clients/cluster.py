@@ -7,6 +7,7 @@ import itertools
 import json
 import os
 import secrets
+import shutil
 import signal
 import ssl
 import struct
@@ -33,6 +34,8 @@ ACCOUNTS = {
     "shop": ["--publish=*"],
     "billing": ["--consume=*/billing"],
     "ledger": ["--consume=invoices/*"],
+    "app": ["--publish=*", "--consume=*/billing"],
+    "vault": ["--role=backup"],
 }
 # A spent attempt keeps its message away for the rest of the test.
 SLOW_RETRIES = {"max_attempts": "3", "retry": "1h"}
@@ -57,11 +60,30 @@ def run(*command, **options):
     return done.stdout
 
 
+@functools.cache
+def shared_files(binary):
+    """All clusters take the same certificates and tokens, so a client that strays to another one is not denied."""
+    folder = new_folder()
+    run("sh", "-ec", CERTIFICATES, cwd=folder)
+    run("cc", "-shared", "-fPIC", "-o", folder / "disk.so", ROOT / "tests/features/sick/slow_disk.c", "-ldl")
+    (folder / "delays").write_bytes(struct.pack("3i", 0, 0, 0))
+    files = {"secret": secrets.token_hex(32), "keys": secrets.token_hex(32), "tokens": ""}
+    for name, rights in ACCOUNTS.items():
+        account = json.loads(run(binary, "token", "new", "--json", name, *rights))
+        files[f"{name}.token"] = account["token"]
+        files["tokens"] += account["line"] + "\n"
+    for name, text in files.items():
+        (folder / name).touch(0o600)
+        (folder / name).write_text(text)
+    return folder
+
+
 class Cluster:
-    def __init__(self, binary=BINARY, count=3, flags=()):
+    def __init__(self, binary=BINARY, count=3, flags=(), restore=()):
+        """With the flags `restore`, that command writes the first node's data."""
         self.folder = new_folder()
         self.ca_file = str(self.folder / "ca.pem")
-        self.make_files(binary)
+        shutil.copytree(shared_files(binary), self.folder, dirs_exist_ok=True)
         self.tls = ssl.create_default_context(cafile=self.ca_file)
         self.tls.load_cert_chain(self.folder / "node.pem", self.folder / "node.key")
         self.nodes = [Node(binary, self.folder, f"node{number}") for number in range(count)]
@@ -71,22 +93,19 @@ class Cluster:
             *("--tls-cert=node.pem", "--tls-key=node.key", "--tls-root-ca-file=ca.pem", "--tls-required=true"),
             *("--require-accounts", "--audit-topic=audit", "--worker-threads=1", *flags),
         ]
+        if restore:
+            data = f"--data-path={self.nodes[0].data}"
+            run(binary, "restore", data, "--encryption-key-file=keys", *restore, cwd=self.folder)
         for node in self.nodes:
             self.start(node)
         self.until_healthy()
 
-    def make_files(self, binary):
-        run("sh", "-ec", CERTIFICATES, cwd=self.folder)
-        run("cc", "-shared", "-fPIC", "-o", self.folder / "disk.so", ROOT / "tests/features/sick/slow_disk.c", "-ldl")
-        (self.folder / "delays").write_bytes(struct.pack("3i", 0, 0, 0))
-        files = {"secret": secrets.token_hex(32), "keys": secrets.token_hex(32), "tokens": ""}
-        for name, rights in ACCOUNTS.items():
-            account = json.loads(run(binary, "token", "new", "--json", name, *rights))
-            files[f"{name}.token"] = account["token"]
-            files["tokens"] += account["line"] + "\n"
-        for name, text in files.items():
-            (self.folder / name).touch(0o600)
-            (self.folder / name).write_text(text)
+    def back_up(self):
+        """Returns the folder with the backup."""
+        vault = new_folder()
+        environment = self.environment("vault")
+        run(BINARY, "backup", f"--to={vault}", "--encryption-key-file=keys", cwd=self.folder, env=environment)
+        return vault
 
     def start(self, node):
         sick = {"LD_PRELOAD": str(self.folder / "disk.so"), "SICK_DELAYS": str(self.folder / "delays")}
@@ -139,7 +158,9 @@ class Cluster:
     def new_topic(self, billing=None, **settings):
         """A topic with the channel billing, which gets the settings in `billing`."""
         # The fixed length keeps one name from being a part of another in a log.
-        topic = f"topic{next(topic_numbers):04}"
+        return self.configure(f"topic{next(topic_numbers):04}", billing, **settings)
+
+    def configure(self, topic, billing=None, **settings):
         channels = {"billing": {"http_receive": "on"} | (billing or {})}
         action = {"kind": "configure_topic", "topic": topic, "settings": settings, "channels": channels}
         self.request("POST", "/api/v1/actions", body=json.dumps(action).encode())
@@ -147,6 +168,15 @@ class Cluster:
 
     def publish(self, topic, *bodies):
         self.request("POST", "/mpub", body="\n".join(bodies).encode(), topic=topic)
+
+    def receive(self, topic):
+        """Takes the next message as another worker would."""
+        [message] = json.loads(self.request("POST", "/receive", topic=topic, channel="billing", wait="20s"))["messages"]
+        return message
+
+    def settle(self, topic, message, action, **details):
+        items = [{"receipt": message["receipt"], "action": action, **details}]
+        self.request("POST", "/settle", body=json.dumps({"items": items}).encode(), topic=topic, channel="billing")
 
     def unfinished(self, topic):
         lines = self.request("GET", "/messages", topic=topic, channel="billing", count=100).splitlines()
@@ -225,3 +255,15 @@ class Cluster:
 @functools.cache
 def shared_cluster():
     return Cluster()
+
+
+@functools.cache
+def single_node():
+    """A cluster that has nothing to do with the shared one."""
+    return Cluster(count=1)
+
+
+@functools.cache
+def without_nodes():
+    """Only certificates and tokens, for a proxy that answers every request itself."""
+    return Cluster(count=0)

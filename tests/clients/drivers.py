@@ -7,6 +7,7 @@ Latin-1, and durations are seconds.
 """
 
 import atexit
+import contextlib
 import functools
 import json
 import os
@@ -19,8 +20,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
 
+from harness.checks import Failed
 from harness.processes import Server
-from harness.waiting import until, wait_for
+from harness.waiting import PAUSE_S, attempts, until, wait_for
 
 from cluster import new_folder, shared_cluster
 
@@ -42,8 +44,10 @@ class Mailbox(queue.Queue):
         driver.mailboxes[self.name] = self
 
     def take(self):
-        wait_for(f"a line from the {self.driver.name} driver", self.qsize, pause_s=0.01)
-        return self.get()
+        for _ in attempts(pause_s=0):
+            with contextlib.suppress(queue.Empty):
+                return self.get(timeout=PAUSE_S)
+        raise Failed(f"waited in vain for a line from the {self.driver.name} driver")
 
 
 class Driver:

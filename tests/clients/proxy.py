@@ -49,9 +49,24 @@ def lose_answer(request):
     request.forward()
 
 
+def writing(data):
+    """A step that sends these bytes in place of an answer."""
+
+    def step(request):
+        request.wfile.write(data)
+
+    return step
+
+
 def with_long_lease(request):
     """The worker renews its short lease often, but a busy machine cannot make that lease end at the node."""
     request.path = re.sub(r"lease=\w+", "lease=10m", request.path)
+    return request.forward()
+
+
+def with_short_wait(request):
+    """A stop waits for the poll's answer."""
+    request.path = re.sub(r"wait=\w+", "wait=100ms", request.path)
     return request.forward()
 
 
@@ -104,11 +119,11 @@ class Request(http.server.BaseHTTPRequestHandler):
                 self.end_headers()
                 self.wfile.write(answer.body)
 
-    def forward(self):
-        cluster = self.server.cluster
-        with contextlib.closing(http.client.HTTPSConnection(self.server.node.https, context=cluster.tls)) as node:
-            node.request(self.command, self.path, self.body, self.headers)
-            answer = node.getresponse()
+    def forward(self, node=None):
+        address = (node or self.server.node).https
+        with contextlib.closing(http.client.HTTPSConnection(address, context=self.server.cluster.tls)) as connection:
+            connection.request(self.command, self.path, self.body, self.headers)
+            answer = connection.getresponse()
             headers = {name.lower(): value for name, value in answer.getheaders()}
             self.answer = Answer(answer.status, answer.read(), headers)
             return self.answer
@@ -152,12 +167,13 @@ class Proxy(http.server.ThreadingHTTPServer):
         self.usual_step = usual_step
         self.ping_step = pass_on
         self.cluster = cluster
-        self.node = cluster.nodes[0]
+        self.node = cluster.nodes[0] if cluster.nodes else None
         self.path = path
         self.script = iter(script)
         self.requests = []
         self.pings = []
-        self.url = f"http://{address[0]}:{self.server_port}"
+        self.address = f"{address[0]}:{self.server_port}"
+        self.url = f"http://{self.address}"
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def settings(self, account):

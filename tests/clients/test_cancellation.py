@@ -12,7 +12,7 @@ from harness.ports import Ports
 from harness.processes import PATIENCE_S
 
 from cluster import Cluster, new_folder, shared_cluster
-from drivers import Driver, expect, play_by_name, with_each_library
+from drivers import Driver, expect, play, play_by_name, with_each_library
 from proxy import Proxy
 
 CALLER_WAITS_S = 1
@@ -58,33 +58,31 @@ class Cancellation(unittest.TestCase):
     def test_short_timeouts_lead_to_the_next_node(self) -> None:
         cluster = shared_cluster()
 
-        def scene(name: str) -> None:
+        def scene(driver: Driver) -> None:
             topic = cluster.new_topic()
-            shop = Driver(name).client(**cluster.settings("shop") | {"servers": [self.hanging(), *cluster.urls()]})
-            self.addCleanup(shop.driver.process.kill)
+            shop = driver.client(**cluster.settings("shop") | {"servers": [self.hanging(), *cluster.urls()]})
             self.expect_service(lambda: shop.publish(topic, "x", timeout=CALLER_WAITS_S).outcome == "ok")
 
-        play_by_name(self, scene)
+        play(self, scene)
 
     def test_cancelled_publishes_move_a_topic_to_the_next_node(self) -> None:
         cluster = shared_cluster()
 
-        def scene(name: str) -> None:
-            if name not in CANCELLING:
+        def scene(driver: Driver) -> None:
+            if driver.name not in CANCELLING:
                 return
             topic = cluster.new_topic()
             first = Proxy(cluster, "/publish")
             first.node = cluster.leader(topic)
             servers = {"servers": [first.url, *cluster.urls()]}
-            shop = Driver(name).client(**cluster.settings("shop") | servers)
-            self.addCleanup(shop.driver.process.kill)
+            shop = driver.client(**cluster.settings("shop") | servers)
             expect(shop.publish(topic, "x"), outcome="ok")
             # The proxy still listens, but accepts no connection.
             first.shutdown()
             self.addCleanup(first.server_close)
             self.expect_service(lambda: shop.publish(topic, "x", cancel_after=CALLER_WAITS_S).outcome == "ok")
 
-        play_by_name(self, scene)
+        play(self, scene)
 
     def test_cancelled_publishes_lead_to_the_names_next_address(self) -> None:
         cluster = shared_cluster()

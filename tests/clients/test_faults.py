@@ -1,5 +1,6 @@
 """Producers and workers go on through the faults of a cluster. All libraries share each fault and its topic."""
 
+import functools
 import json
 import unittest
 
@@ -11,6 +12,14 @@ from drivers import LIBRARIES, expect, shared_drivers
 NUMBERS = range(4)
 
 
+@functools.cache
+def own_cluster():
+    """Leaders keep moving after a fault, which would disturb the tests of the shared cluster."""
+    cluster = Cluster()
+    unittest.addModuleCleanup(cluster.close)
+    return cluster
+
+
 def invoice(customer, number):
     return json.dumps({"customer": customer, "number": number})
 
@@ -18,9 +27,7 @@ def invoice(customer, number):
 class Faults(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        # Leaders keep moving after a fault, which would disturb other tests.
-        cls.cluster = Cluster()
-        cls.addClassCleanup(cls.cluster.close)
+        cls.cluster = own_cluster()
 
     def setUp(self):
         """Each library begins at the leader, publishes as one customer, and holds a message in a handler."""
@@ -98,8 +105,7 @@ class Faults(unittest.TestCase):
 
 class OneAddress(unittest.TestCase):
     def test_a_node_that_drains_takes_publishes_and_results_and_the_workers_wait_for_its_return(self):
-        cluster = Cluster()
-        self.addCleanup(cluster.close)
+        cluster = own_cluster()
         node = cluster.nodes[0]
         only_node = {"servers": cluster.urls(node)[:1]}
         scenes = []

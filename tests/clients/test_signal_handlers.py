@@ -9,7 +9,7 @@ from types import FrameType
 import nsquorum
 from harness.processes import PATIENCE_S
 
-from cluster import shared_cluster
+from cluster import without_nodes
 from proxy import OF_NODE, Answer, Proxy, Request, node_error
 
 
@@ -23,7 +23,7 @@ class SignalHandlers(unittest.TestCase):
                 return failures.pop()
             return Answer(200, b'{"once":true}', OF_NODE)
 
-        proxy = Proxy(shared_cluster(), "/publish", usual_step=fail_the_interrupted_call_once)
+        proxy = Proxy(without_nodes(), "/publish", usual_step=fail_the_interrupted_call_once)
         shop = self.enterContext(nsquorum.Client(**proxy.settings("shop"), timeout=PATIENCE_S))
         lines: set[tuple[str, int]] = set()
         published = threading.Event()

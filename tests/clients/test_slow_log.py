@@ -4,7 +4,7 @@ import unittest
 
 from harness.waiting import wait_for
 
-from cluster import SLOW_RETRIES, shared_cluster
+from cluster import SLOW_RETRIES, single_node
 from drivers import Driver, Mailbox, expect
 from proxy import Answer, Proxy, Request, node_error, with_long_lease
 
@@ -19,7 +19,7 @@ def deny_polls(request: Request) -> Answer:
 class SlowLog(unittest.TestCase):
     def setUp(self) -> None:
         """A handler holds a message."""
-        self.cluster = shared_cluster()
+        self.cluster = single_node()
         self.topic = self.cluster.new_topic(SLOW_RETRIES)
         self.driver = Driver("java")
         self.addCleanup(self.driver.process.kill)

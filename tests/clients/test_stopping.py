@@ -1,22 +1,15 @@
 """A worker ends although a handler hangs, and its health and its log say only what is true."""
 
-import re
 import unittest
 
 from harness.waiting import wait_for
 
 from cluster import SLOW_RETRIES
 from drivers import expect, with_each_library
-from proxy import Answer, Proxy, node_error, pass_on, with_long_lease
+from proxy import Answer, Proxy, node_error, pass_on, with_long_lease, with_short_wait
 
 SHORT_LEASE_S = 1
 HUNG = {"concurrency": 2, "lease": SHORT_LEASE_S, "handler_timeout": 0.1}
-
-
-def with_short_wait(request):
-    """A stop waits for the poll's answer."""
-    request.path = re.sub(r"wait=\w+", "wait=100ms", request.path)
-    return request.forward()
 
 
 class Stopping(unittest.TestCase):

@@ -12,9 +12,9 @@ from collections.abc import Callable
 import nsquorum
 from harness.processes import PATIENCE_S
 
-from cluster import Cluster, shared_cluster
-from drivers import Driver, expect, with_each_library
-from proxy import Proxy, Request, node_error
+from cluster import without_nodes
+from drivers import Driver, expect, play
+from proxy import Proxy, Request, node_error, writing
 
 REFUSAL = node_error(400, "BAD_MESSAGE")
 # Java reads this much at once, so the rest of a larger TLS record stays in the buffer of TLS.
@@ -72,42 +72,40 @@ class LateSurplus:
         assert self.sent.wait(PATIENCE_S)
 
 
-def writing(data: bytes) -> Callable[[Request], None]:
-    def step(request: Request) -> None:
-        request.wfile.write(data)
-
-    return step
-
-
-def settings(cluster: Cluster, step: Callable[[Request], None], is_secure: bool) -> dict[str, object]:
+def settings(step: Callable[[Request], None], is_secure: bool) -> dict[str, object]:
     """The proxy refuses every publish after the first."""
+    cluster = without_nodes()
     proxy = Proxy(cluster, "/publish", [step], REFUSAL, handler=Secure if is_secure else KeptAlive)
     url = proxy.url.replace("http:", "https:") if is_secure else proxy.url
     return {"servers": [url], "ca_file": cluster.ca_file}
 
 
 class Surplus(unittest.TestCase):
-    @with_each_library
-    def test_a_surplus_that_comes_with_the_answer(self, driver: Driver, cluster: Cluster) -> None:
-        for is_secure in (False, True):
-            for data in (ok("own") + SURPLUS, ok("own") + SURPLUS[:-2], ok("own", READ_BYTES) + SURPLUS):
-                shop = driver.client(**settings(cluster, writing(data), is_secure))
+    def test_a_surplus_that_comes_with_the_answer(self) -> None:
+        def scene(driver: Driver) -> None:
+            for is_secure in (False, True):
+                for data in (ok("own") + SURPLUS, ok("own") + SURPLUS[:-2], ok("own", READ_BYTES) + SURPLUS):
+                    shop = driver.client(**settings(writing(data), is_secure))
+                    expect(shop.publish("invoices", "first"), outcome="ok", id="own")
+                    expect(shop.publish("invoices", "second"), outcome="refused")
+
+        play(self, scene)
+
+    def test_a_surplus_on_an_idle_connection(self) -> None:
+        def scene(driver: Driver) -> None:
+            for is_secure in (False, True):
+                surplus = LateSurplus()
+                shop = driver.client(**settings(surplus, is_secure))
                 expect(shop.publish("invoices", "first"), outcome="ok", id="own")
+                surplus.send()
                 expect(shop.publish("invoices", "second"), outcome="refused")
 
-    @with_each_library
-    def test_a_surplus_on_an_idle_connection(self, driver: Driver, cluster: Cluster) -> None:
-        for is_secure in (False, True):
-            surplus = LateSurplus()
-            shop = driver.client(**settings(cluster, surplus, is_secure))
-            expect(shop.publish("invoices", "first"), outcome="ok", id="own")
-            surplus.send()
-            expect(shop.publish("invoices", "second"), outcome="refused")
+        play(self, scene)
 
     def test_a_surplus_that_the_event_loop_has_not_read_yet(self) -> None:
         async def publish_twice(is_secure: bool) -> None:
             surplus = LateSurplus()
-            async with nsquorum.AsyncClient(**settings(shared_cluster(), surplus, is_secure)) as shop:
+            async with nsquorum.AsyncClient(**settings(surplus, is_secure)) as shop:
                 await shop.publish("invoices", "first")
                 surplus.send()
                 with self.assertRaises(nsquorum.Refused):
