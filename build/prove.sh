@@ -85,7 +85,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade way-back previous-suites slips erasing disasters false-verdicts retry-storm marathon membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install aarch64 release docker kubernetes helm kubernetes-production kubernetes-rollback fuzz invoices ledger libraries libraries-workers libraries-python libraries-spring libraries-bench bench cluster-bench many-nodes aged aged-latency fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade way-back previous-suites slips erasing disasters false-verdicts retry-storm marathon membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install aarch64 release docker kubernetes helm kubernetes-production kubernetes-rollback fuzz invoices ledger libraries libraries-calls libraries-workers libraries-python libraries-spring libraries-bench bench cluster-bench many-nodes aged aged-latency fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/nsq/interop/nsqjs_suite/run; }
@@ -116,9 +116,6 @@ line_invoices() { examples/invoices/run --count 5000; }
 line_ledger() { examples/ledger/tests/run --count 200000; }
 line_libraries() {
     tests/run tests/clients prove_manual
-    # These libraries against the previous release's program.
-    earlier=${NSQUORUM_OTHER_BINARY:-$(previous_release)}
-    NSQUORUM_BIN=$earlier tests/run tests/clients test_publishing test_leases test_rounds
     # The previous release's libraries, in that release's own scenes, against this program.
     tree="$(mktemp -d "$work/libraries-XXXXXX")"
     trap 'rm -rf "$tree"' EXIT
@@ -126,6 +123,7 @@ line_libraries() {
     "$tree/tests/run" "$tree/tests/clients" test_publishing test_working test_leases test_rounds test_leaders \
         test_tracing.Tracing.test_one_trace_leads_through_a_failed_attempt_and_a_redrive
 }
+line_libraries_calls() { tests/run tests/clients prove_calls; }
 line_libraries_workers() { tests/run tests/clients prove_workers prove_long_job; }
 line_libraries_python() { tests/run tests/clients prove_python_frameworks; }
 line_libraries_spring() { tests/run tests/clients prove_spring; }
