@@ -29,33 +29,29 @@ func (w *Worker) noteHandlerTime(took time.Duration) {
 	w.handlerTime = larger(took+1, w.handlerTime*7/8+took/8)
 }
 
-// beginWaiting gives a free handler the oldest waiting message that the worker may still begin.
-func (w *Worker) beginWaiting() {
-	for len(w.waiting) > 0 && w.running < w.options.Concurrency {
-		if j := w.nextWaiting(); w.isStopping() {
+// dispatch gives each free handler the oldest waiting message. It gives back what has waited too long, and all at a stop.
+func (w *Worker) dispatch() {
+	for len(w.waiting) > 0 {
+		j := w.waiting[0]
+		switch {
+		case w.isStopping():
 			w.giveBack(j)
-		} else {
-			w.beginJob(j)
+		case w.running < w.options.Concurrency:
+			w.running++
+			w.spawn(func() { w.handle(j) })
+		case time.Since(j.arrivedAt) >= waitMax:
+			w.giveBack(j)
+			// With this estimate, the worker fetches no more ahead.
+			w.handlerTime = larger(w.handlerTime, w.timeAhead(roundTripMax)+1)
+		default:
+			return
 		}
+		// The array must not keep the body alive.
+		w.waiting[0], w.waiting = nil, w.waiting[1:]
 	}
-}
-
-// returnWaiting gives back what has waited too long, and all at a stop. The worker then fetches no more ahead.
-func (w *Worker) returnWaiting() {
-	for len(w.waiting) > 0 && (w.isStopping() || time.Since(w.waiting[0].arrivedAt) >= waitMax) {
-		w.giveBack(w.nextWaiting())
-		w.handlerTime = larger(w.handlerTime, w.timeAhead(roundTripMax)+1)
-	}
-}
-
-func (w *Worker) nextWaiting() *job {
-	j := w.waiting[0]
-	// The array must not keep the body alive.
-	w.waiting[0], w.waiting = nil, w.waiting[1:]
-	j.isWaiting = false
-	return j
 }
 
 func (w *Worker) giveBack(j *job) {
+	j.isWaiting = false
 	w.submit(item{Receipt: j.lease.receipt, Action: "return", job: j})
 }

@@ -17,6 +17,13 @@ type channelAnswer struct {
 		Item    int
 		Seconds float64
 	}
+	// What the worker logs about items.
+	Notes []struct {
+		Item uint
+		Text string
+	}
+	// Leases may have run since the request, while the answer waited for the network or a frozen process.
+	askedAt time.Time
 }
 
 type delivery struct {
@@ -24,16 +31,12 @@ type delivery struct {
 	Receipt string
 	// Which of the answer's bodies this message has, from 1. Only cutBodies writes this field into the JSON.
 	BodyNumber uint `json:"#"`
-	// When the lease has begun, as far as the worker can tell: at the answer, or at the end of the poll's wait.
-	leasedAt time.Time
 }
 
 // parseAnswer keeps the bodies away from encoding/json, which takes several times as long for them as base64 does.
 func parseAnswer(text []byte) (answer channelAnswer, err error) {
-	rest := buffers.Get().(*bytes.Buffer)
-	defer recycle(rest)
-	bodies := cutBodies(text, rest)
-	if json.Unmarshal(rest.Bytes(), &answer) != nil {
+	rest, bodies := cutBodies(text)
+	if json.Unmarshal(rest, &answer) != nil {
 		// A header with the name body may have been cut too, and its number is no text.
 		answer = channelAnswer{}
 		err = json.Unmarshal(text, &answer)
@@ -49,21 +52,35 @@ func parseAnswer(text []byte) (answer channelAnswer, err error) {
 
 // cutBodies copies text to rest, and replaces each "body":"BASE64" by "#":NUMBER. Within a JSON string, the
 // quotes would be escaped.
-func cutBodies(text []byte, rest *bytes.Buffer) (bodies [][]byte) {
+func cutBodies(text []byte) (rest []byte, bodies [][]byte) {
 	for {
 		before, value, _ := bytes.Cut(text, []byte(`"body":"`))
 		encoded, after, isFound := bytes.Cut(value, []byte(`"`))
 		body := make([]byte, base64.StdEncoding.DecodedLen(len(encoded)))
 		length, err := base64.StdEncoding.Decode(body, encoded)
 		if !isFound || err != nil {
-			rest.Write(text)
-			return bodies
+			return append(rest, text...), bodies
 		}
 		bodies = append(bodies, body[:length])
-		rest.Write(before)
-		rest.WriteString(`"#":` + strconv.Itoa(len(bodies)))
+		rest = append(rest, before...)
+		rest = append(rest, `"#":`+strconv.Itoa(len(bodies))...)
 		text = after
 	}
+}
+
+// matches says whether this can be the answer to so many items, and to a poll for count messages unless that is 0.
+func (a channelAnswer) matches(items, count int) bool {
+	for _, note := range a.Notes {
+		if note.Item >= uint(items) {
+			return false
+		}
+	}
+	for _, message := range a.Messages {
+		if message.ID == "" || message.Receipt == "" || message.Body == nil {
+			return false
+		}
+	}
+	return len(a.Results) == items && len(a.Messages) <= count && (count == 0 || a.Messages != nil)
 }
 
 // granted returns for how long the node has extended the lease of an item. It returns 0 if the lease is lost.
@@ -71,18 +88,10 @@ func (a channelAnswer) granted(index int, asked time.Duration) time.Duration {
 	if a.Results[index] != "done" {
 		return 0
 	}
-	if left, isCut := a.cutTo(index); isCut {
-		return left
-	}
-	return asked
-}
-
-// cutTo returns what a limit has left of an item's delay or lease, if the node has cut it.
-func (a channelAnswer) cutTo(index int) (left time.Duration, isCut bool) {
 	for _, cut := range a.Cut {
 		if cut.Item == index {
-			return time.Duration(cut.Seconds * float64(time.Second)), true
+			return time.Duration(cut.Seconds * float64(time.Second))
 		}
 	}
-	return 0, false
+	return asked
 }

@@ -24,10 +24,9 @@ const (
 
 // A call is all attempts for one outcome. It chooses the nodes, the pauses, and when to give up.
 type call struct {
-	cluster *cluster
-	budget  *budget
-	// The most attempts; 0 for no limit.
-	attemptsMax int
+	cluster   *cluster
+	budget    *budget
+	triesOnce bool
 	// Ends the retries when it is closed. Unlike the context, it lets a running attempt finish.
 	stop <-chan struct{}
 	// It is nil for a publish.
@@ -35,17 +34,23 @@ type call struct {
 
 	// How many more requests a forwarding node must refuse. Its OK means one disk, so it only gets what all others fail.
 	seekingLeft int
+	// When each node that has failed may be asked again, by its Retry-After.
+	awayUntil map[*node]time.Time
+	// The cluster's name that each node has turned away.
+	rejections map[*node]string
 	// When the first attempt began whose outcome is unknown. A resend inherits it.
 	unknownSince      time.Time
 	hasUnknownAttempt bool
-	triedNode         *node
-	triedAt           time.Time
+	// A node has said that no retry can find the outcome out.
+	staysUnknown bool
+	triedNode    *node
+	triedAt      time.Time
 }
 
 func (c *call) mayBeStored() bool { return !c.unknownSince.IsZero() }
 
-// ask fails with *Refused or *Unavailable. read gets a node's 200, and fails if that has the wrong form.
-func (c *call) ask(ctx context.Context, req request, read func(*response) error) error {
+// ask fails with *Refused or *Unavailable. read gets the body of a node's 200, and says whether that has the right form.
+func (c *call) ask(ctx context.Context, req request, read func([]byte) bool) error {
 	topic := req.query.Get("topic")
 	c.cluster.seekLeader(ctx, topic)
 	if err := ctx.Err(); err != nil {
@@ -55,9 +60,8 @@ func (c *call) ask(ctx context.Context, req request, read func(*response) error)
 	if isSought {
 		c.seekingLeft = len(c.cluster.nodes)
 	}
+	c.awayUntil, c.rejections = map[*node]time.Time{}, map[*node]string{}
 	denying := map[*node]bool{}
-	// The times that nodes have named with Retry-After.
-	awayUntil := map[*node]time.Time{}
 	pause := pauseFirst
 	// A node's last answer, or else the last failure.
 	var cause *failure
@@ -65,7 +69,7 @@ func (c *call) ask(ctx context.Context, req request, read func(*response) error)
 		token := c.cluster.token.get()
 		failed := c.attempt(ctx, target, token, req, read, attempts > 1)
 		for failed != nil && failed.kind == forwarding {
-			target = c.cluster.after(target)[0]
+			target = target.following[0]
 			failed = c.attempt(ctx, target, token, req, read, attempts > 1)
 		}
 		if failed == nil {
@@ -80,22 +84,19 @@ func (c *call) ask(ctx context.Context, req request, read func(*response) error)
 			denying = map[*node]bool{}
 		}
 		outlastsDenials := c.contact != nil && c.contact.hasBeenServed.Load()
-		if failed.kind == refused || (len(denying) > len(c.cluster.nodes)/2 && !outlastsDenials) {
+		if failed.kind == final || (len(denying) > len(c.cluster.nodes)/2 && !outlastsDenials) {
+			c.staysUnknown = failed.isUnknown
 			return &Refused{failed.code, failed.detail}
 		}
 		if attempts%failuresPerWarning == 0 {
 			c.cluster.log.Warn("a request keeps failing", "attempts", attempts, "code", failed.code, "detail", failed.detail)
 		}
-		if cause == nil || failed.isAnswerOfNode() || !cause.isAnswerOfNode() {
+		if cause == nil || failed.isAnswerOfNode || !cause.isAnswerOfNode {
 			cause = failed
 		}
-		if attempts == c.attemptsMax {
-			return &Unavailable{cause.code, cause.detail, c.mayBeStored(), nil}
-		}
-		awayUntil[target] = time.Now().Add(failed.retryAfter)
 		var wait time.Duration
-		target, wait = soonest(c.cluster.after(target), awayUntil, smaller(failed.retryAfter, retryAfterElsewhereMax))
-		jitter := time.Duration(randomNumber() % uint64(pause/2))
+		target, wait = c.soonest(target.following, smaller(failed.retryAfter, retryAfterElsewhereMax))
+		jitter := pause / 2 * time.Duration(randomBytes(1)[0]) / 256
 		if err := c.waitForRetry(ctx, wait+pause/2+jitter); err != nil {
 			return &Unavailable{cause.code, cause.detail, c.mayBeStored(), err}
 		}
@@ -104,88 +105,91 @@ func (c *call) ask(ctx context.Context, req request, read func(*response) error)
 }
 
 // attempt returns nil for a success.
-func (c *call) attempt(ctx context.Context, target *node, token string, req request, read func(*response) error, isRetry bool) *failure {
+func (c *call) attempt(ctx context.Context, target *node, token string, req request, read func([]byte) bool, isRetry bool) *failure {
 	c.triedNode = target
 	c.triedAt = time.Now()
-	var names pollNames
-	if c.contact != nil {
-		names = c.contact.polls.namesFor(req.path)
-	}
 	if c.mayBeStored() && req.path == publishPath {
 		setAge(req.body, c.unknownSince)
 	}
-	headers, isSeeking := names.headers(), c.seekingLeft > 0
+	var pollName, headers string
+	var reported []string
+	if c.contact != nil {
+		pollName, reported, headers = c.contact.namesFor(req.path)
+	}
+	isSeeking := c.seekingLeft > 0
 	if isSeeking {
 		c.seekingLeft--
 		headers += seeksLeaderHeader
 	}
+	// Until every address has failed, the client's cluster may be at one of them.
+	clusterName, clusterHeaders := c.cluster.membership.headers(target, len(c.awayUntil) == len(c.cluster.nodes), c.rejections)
 	silence := req.wait + silenceMax + time.Duration(len(req.body))*silencePerByte
-	answer, failed := target.send(ctx, req.encode(target.authority, token, headers), silence)
+	answer, failed := target.send(ctx, req.encode(target.authority, token, headers+clusterHeaders), silence)
 	if failed == nil {
 		defer recycle(answer.body)
-		if answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer) == nil {
+		isServed := answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer.body.Bytes())
+		c.cluster.membership.noteAnswer(target, clusterName, answer, isServed)
+		if isServed {
 			c.cluster.noteAnswer(req.query.Get("topic"), target, answer, isRetry)
 			if c.contact != nil {
-				c.contact.noteAnswer(names)
+				c.contact.noteAnswer(reported)
 			}
 			return nil
 		}
-		failed = failureOfResponse(req.path, answer)
-		if isSeeking && failed.code == "FORWARDING_NODE" {
-			c.cluster.noteFailure(target, forwarding)
-			return &failure{kind: forwarding}
-		}
-		if failed.kind != refused && !clusterWideCodes[failed.code] {
+		if failed = failureOfResponse(req.path, answer); failed.blamesAddress() {
 			target.leave(answer.address)
 		}
 	}
+	if failed.kind == foreign {
+		c.rejections[target] = clusterName
+	} else if isSeeking && failed.code == "FORWARDING_NODE" {
+		failed.kind = forwarding
+	}
 	failed.detail += fmt.Sprintf(" (at %s%s)", target.authority, req.path)
-	if failed.kind == unknown {
+	c.awayUntil[target] = time.Now().Add(failed.retryAfter)
+	if failed.isUnknown {
 		c.hasUnknownAttempt = true
 		c.unknownSince = valueOr(c.unknownSince, c.triedAt)
 	}
-	// Neither a refusal nor an occasional cancellation is the node's fault.
-	if failed.kind != refused && (!errors.Is(ctx.Err(), context.Canceled) || target.outlastsCallers()) {
+	// An occasional cancellation is not the node's fault.
+	isRelevant := !errors.Is(ctx.Err(), context.Canceled) || target.outlastsCallers()
+	if isRelevant && failed.blamesAddress() {
 		c.cluster.noteFailure(target, failed.kind)
-		if c.contact != nil {
-			c.contact.noteFailure(target, failed, names)
-		}
+	}
+	if isRelevant && c.contact != nil && failed.kind != final && failed.kind != forwarding {
+		c.contact.noteFailure(target, failed, pollName)
 	}
 	return failed
 }
 
 // soonest returns the first of the nodes that may be asked soonest, and the wait, which is at least waitMin.
-func soonest(nodes []*node, awayUntil map[*node]time.Time, waitMin time.Duration) (*node, time.Duration) {
-	best := nodes[0]
+func (c *call) soonest(nodes []*node, waitMin time.Duration) (best *node, wait time.Duration) {
 	for _, node := range nodes {
-		if time.Until(awayUntil[node]) <= waitMin {
-			return node, waitMin
-		}
-		if awayUntil[node].Before(awayUntil[best]) {
-			best = node
+		if own := larger(waitMin, time.Until(c.awayUntil[node])); best == nil || own < wait {
+			best, wait = node, own
 		}
 	}
-	return best, time.Until(awayUntil[best])
+	return best, wait
 }
 
 // waitForRetry waits at least so long, and then for the budget. It fails if the call must not retry.
 func (c *call) waitForRetry(ctx context.Context, wait time.Duration) error {
+	if c.triesOnce {
+		return errors.New("the call has only one attempt")
+	}
 	for ctx.Err() == nil {
 		// An attempt in the last moment could only make the outcome unknown.
 		if deadline, ok := ctx.Deadline(); ok && wait+budgetTick >= time.Until(deadline) {
 			return context.DeadlineExceeded
 		}
-		timer := time.NewTimer(wait)
 		select {
-		case <-timer.C:
+		case <-time.After(wait):
 			if c.budget.takeRetry() {
 				return nil
 			}
 		case <-c.stop:
-			timer.Stop()
 			return context.Canceled
 		case <-ctx.Done():
-			timer.Stop()
 		}
 		wait = budgetTick
 	}

@@ -3,8 +3,6 @@ package nsquorum
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"net/url"
 	"strconv"
 	"sync/atomic"
@@ -18,7 +16,8 @@ const (
 	pollWait          = 2 * time.Second
 	settleTimeout     = time.Minute
 	lastReportTimeout = time.Second
-	advisedLimit      = "max_attempts=30"
+	// With this header, no item refuses or delays another one.
+	eachItemHeader = "X-NSQ-Each-Item: true\r\n"
 )
 
 // An item asks a node to do one thing with one delivery.
@@ -29,8 +28,15 @@ type item struct {
 	Delay   string `json:"delay,omitempty"`
 	Lease   string `json:"lease,omitempty"`
 	job     *job
-	// Delay as a duration, for the log.
-	askedDelay time.Duration
+}
+
+// A poll asks for messages. A request that only settles has the zero value.
+type poll struct {
+	count int
+	// The free places that are set aside for the messages. The others take the places of the poll's own results.
+	reserved int
+	// No handler is free for the first message, so the node must hand over no last attempt.
+	isAhead bool
 }
 
 // A channel makes the requests of one worker.
@@ -44,139 +50,62 @@ type channel struct {
 	budget budget
 	// It is false from a failed poll with results until the next answered poll. Meanwhile results travel alone.
 	takesResultsWithPolls atomic.Bool
-	// Whether the latest answer with messages has allowed the worker to fetch ahead.
+	// Whether the latest answer to a poll has allowed the worker to fetch ahead.
 	allowsPrefetch atomic.Bool
 	// The nanoseconds of the latest answered request with results.
 	roundTrip atomic.Int64
 }
 
-func (c *channel) newCall() *call {
-	return &call{cluster: c.cluster, budget: &c.budget, contact: c.contact}
-}
-
-// receive outlasts any outage, until stop is closed. It fails only with *Refused.
-func (c *channel) receive(ctx context.Context, count int, stop <-chan struct{}) ([]delivery, error) {
-	call := c.newCall()
-	call.stop = stop
-	answer, err := c.ask(ctx, call, nil, count)
-	var refusal *Refused
-	if errors.As(err, &refusal) {
-		return nil, &Refused{refusal.Code, refusal.Detail + c.advice(refusal.Code)}
-	}
-	return answer.Messages, nil
-}
-
-func (c *channel) advice(code string) string {
-	command := fmt.Sprintf("nsquorum channel set %s %s ", c.topic, c.name)
-	switch code {
-	case "HTTP_RECEIVE_OFF":
-		return ". If workers should read this channel, run: " + command + "http_receive=on"
-	case "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND":
-		return ". Check the spelling with `nsquorum channel list`. If the channel is new, run: " + command + advisedLimit
-	case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "NOT_IN_CLIENT_NETWORKS", "UNKNOWN_TOKEN":
-		return fmt.Sprintf(". Use a token from: nsquorum token new NAME --consume %s/%s", c.topic, c.name)
-	}
-	return ""
-}
-
-// finishAndReceive does not wait for messages. If its one attempt fails, it only settles.
-func (c *channel) finishAndReceive(ctx context.Context, items []item, count int) []delivery {
-	call := c.newCall()
-	call.attemptsMax = 1
-	limited, cancel := context.WithTimeout(ctx, settleTimeout)
-	defer cancel()
-	answer, err := c.ask(limited, call, items, count)
-	if err != nil {
-		c.takesResultsWithPolls.Store(false)
-		c.settle(ctx, items)
-	}
-	c.warnOfResults(items, answer)
-	return answer.Messages
-}
-
-func (c *channel) settle(ctx context.Context, items []item) {
-	answer, err := c.post(ctx, items, settleTimeout)
-	switch {
-	case err == nil:
-		c.warnOfResults(items, answer)
-	case isRefused(err) && len(items) > 1:
-		// One invalid item refuses the whole request.
-		for i := range items {
-			c.settle(ctx, items[i:i+1])
-		}
-	case isRefused(err) && items[0].Action == "bury":
-		c.log.Error("cannot bury a message, so it is retried", "id", items[0].job.identity.id, "error", err)
-		items[0].Action = "retry"
-		c.settle(ctx, items)
-	default:
-		c.log.Error("cannot settle messages, which may repeat", "count", len(items), "error", err)
-	}
-}
-
-func (c *channel) warnOfResults(items []item, answer channelAnswer) {
-	for i, result := range answer.Results {
-		if result != "done" {
-			c.log.Warn("a result found no lease", "id", items[i].job.identity.id, "action", items[i].Action)
-		} else if granted, isCut := answer.cutTo(i); isCut {
-			c.log.Warn("the node has cut a delay: the node's --max-req-timeout or the topic's max_defer sets that limit",
-				"id", items[i].job.identity.id, "asked", items[i].askedDelay, "granted", granted)
-		}
-	}
-}
-
-// reportUnanswered is for a worker that ends. If it fails, the messages of those polls wait for their leases to end.
-func (c *channel) reportUnanswered(ctx context.Context) {
-	if len(c.contact.polls.namesFor("/settle").unanswered) > 0 {
-		_, _ = c.post(ctx, []item{}, lastReportTimeout)
-	}
-}
-
-func (c *channel) post(ctx context.Context, items []item, timeout time.Duration) (channelAnswer, error) {
+// post sends items. A poll that goes with them does not wait for messages, and gets only one attempt.
+func (c *channel) post(ctx context.Context, items []item, asked poll, timeout time.Duration) (channelAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return c.ask(ctx, c.newCall(), items, 0)
+	return c.ask(ctx, items, asked, nil)
 }
 
-// ask sends the items unless they are nil, and polls for count messages unless that is 0.
-func (c *channel) ask(ctx context.Context, call *call, items []item, count int) (result channelAnswer, err error) {
+// ask sends the items unless they are nil, and logs what the node notes about them. It retries until stop is closed.
+func (c *channel) ask(ctx context.Context, items []item, asked poll, stop <-chan struct{}) (answer channelAnswer, err error) {
+	call := &call{cluster: c.cluster, budget: &c.budget, contact: c.contact, stop: stop, triesOnce: items != nil && asked.count > 0}
+	err = call.ask(ctx, c.requestFor(items, asked), func(body []byte) bool {
+		answer, err = parseAnswer(body)
+		return err == nil && answer.matches(len(items), asked.count)
+	})
+	if err != nil {
+		return channelAnswer{}, err
+	}
+	if asked.count > 0 {
+		c.takesResultsWithPolls.Store(true)
+		c.allowsPrefetch.Store(answer.Prefetch)
+	}
+	if len(items) > 0 && items[0].Action != "extend" {
+		c.roundTrip.Store(int64(time.Since(call.triedAt)))
+	}
+	answer.askedAt = call.triedAt
+	for _, note := range answer.Notes {
+		c.log.Warn(note.Text, "id", items[note.Item].job.identity.id)
+	}
+	return answer, nil
+}
+
+func (c *channel) requestFor(items []item, asked poll) request {
 	// A lease counts from its poll's request, so the wait must leave most of the lease.
 	wait := smaller(pollWait, c.lease/renewalsPerLease)
-	req := request{path: "/settle", query: url.Values{"topic": {c.topic}, "channel": {c.name}}}
-	if count > 0 {
+	req := request{path: "/settle", query: url.Values{"topic": {c.topic}, "channel": {c.name}}, headers: eachItemHeader}
+	if asked.count > 0 {
 		req.path = "/receive"
-		req.query.Set("count", strconv.Itoa(count))
+		req.query.Set("count", strconv.Itoa(asked.count))
 		req.query.Set("wait", durationText(wait))
 		req.query.Set("lease", durationText(c.lease))
 		req.query.Set("client_id", c.clientID)
 	}
+	if asked.isAhead {
+		req.headers += "X-NSQ-Ahead: true\r\n"
+	}
 	if items == nil {
 		req.wait = wait
-	} else if req.body, err = json.Marshal(map[string][]item{"items": items}); err != nil {
-		return result, err
+	} else {
+		// Marshal cannot fail for strings.
+		req.body, _ = json.Marshal(map[string][]item{"items": items})
 	}
-	err = call.ask(ctx, req, func(response *response) error {
-		answer, err := parseAnswer(response.body.Bytes())
-		if err != nil {
-			return err
-		}
-		if len(answer.Results) != len(items) || len(answer.Messages) > count || (count > 0 && answer.Messages == nil) {
-			return errors.New("the answer does not match the request")
-		}
-		result = answer
-		return nil
-	})
-	if err == nil && count > 0 {
-		c.takesResultsWithPolls.Store(true)
-	}
-	if len(result.Messages) > 0 {
-		c.allowsPrefetch.Store(result.Prefetch)
-	}
-	if err == nil && len(items) > 0 && items[0].Action != "extend" {
-		c.roundTrip.Store(int64(time.Since(call.triedAt)))
-	}
-	// The leases may have run since the request, while the answer waited for the network or a frozen process.
-	for i := range result.Messages {
-		result.Messages[i].leasedAt = call.triedAt
-	}
-	return result, err
+	return req
 }

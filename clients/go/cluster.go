@@ -26,6 +26,7 @@ type cluster struct {
 	token        *token
 	log          Logger
 	stayWithNode bool
+	membership   membership
 
 	mu           sync.Mutex
 	preferred    *node
@@ -37,9 +38,9 @@ type cluster struct {
 type search struct {
 	node *node
 	// The nodes that have said in this round that another node leads the topic.
-	notLeaders  map[*node]bool
+	notLeaders map[*node]bool
+	// The search rests after a round in vain, and while a request probes for it.
 	pausedUntil time.Time
-	isProbing   bool
 }
 
 func newCluster(config Config) (*cluster, error) {
@@ -47,23 +48,18 @@ func newCluster(config Config) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	for i, node := range nodes {
+		node.following = append(append(node.following, nodes[i+1:]...), nodes[:i+1]...)
+	}
 	token, err := newToken(config.Token, config.TokenFile)
 	if err != nil {
 		return nil, err
 	}
 	return &cluster{
 		nodes: nodes, token: token, log: config.Logger, stayWithNode: config.StayWithNode,
-		preferred: nodes[0], searches: map[string]*search{}, skippedUntil: map[*node]time.Time{},
+		membership: membership{log: config.Logger},
+		preferred:  nodes[0], searches: map[string]*search{}, skippedUntil: map[*node]time.Time{},
 	}, nil
-}
-
-// after returns all nodes in turn, with the given one last.
-func (c *cluster) after(last *node) []*node {
-	index := 0
-	for c.nodes[index] != last {
-		index++
-	}
-	return append(append([]*node{}, c.nodes[index+1:]...), c.nodes[:index+1]...)
 }
 
 // firstFor also says whether only the search has chosen the node.
@@ -89,7 +85,7 @@ func (c *cluster) noteAnswer(topic string, from *node, answer *response, isRetry
 		if len(c.searches) >= searchesMax {
 			c.searches = map[string]*search{}
 		}
-		c.searches[topic] = &search{node: from}
+		c.searches[topic] = &search{node: from, notLeaders: map[*node]bool{}}
 	}
 	search := c.searches[topic]
 	if isRetry {
@@ -98,13 +94,10 @@ func (c *cluster) noteAnswer(topic string, from *node, answer *response, isRetry
 	switch {
 	case search.node != from:
 		// A concurrent request has already moved the topic on.
-	case answer.Header.Get("X-Nsq-Not-Leader") != "true":
-		search.notLeaders = nil
-	case time.Now().After(search.pausedUntil):
-		if search.notLeaders == nil {
-			search.notLeaders = map[*node]bool{}
-		}
+	case answer.Header.Get("X-Nsq-Not-Leader") == "true":
 		search.notLeaders[from] = true
+	case len(search.notLeaders) > 0:
+		search.notLeaders = map[*node]bool{}
 	}
 }
 
@@ -113,7 +106,7 @@ func (c *cluster) seekLeader(ctx context.Context, topic string) {
 	if ctx.Err() != nil {
 		return
 	}
-	next := c.beginProbe(topic)
+	search, next := c.beginProbe(topic)
 	if next == nil {
 		return
 	}
@@ -124,42 +117,36 @@ func (c *cluster) seekLeader(ctx context.Context, topic string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	ping := request{method: http.MethodGet, path: "/ping", query: url.Values{"wait": {"false"}}}
-	answer, failed := next.send(ctx, ping.encode(next.authority, c.token.get(), seeksLeaderHeader), limit)
-	c.endProbe(topic, next, failed == nil && answer.StatusCode == http.StatusOK)
+	ping := request{method: http.MethodGet, path: "/ping", query: url.Values{"wait": {"false"}}, headers: seeksLeaderHeader}
+	name, headers := c.membership.headers(next, false, nil)
+	answer, failed := next.send(ctx, ping.encode(next.authority, c.token.get(), headers), limit)
+	if failed == nil {
+		c.membership.noteAnswer(next, name, answer, false)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	search.pausedUntil = time.Time{}
+	if failed == nil && answer.StatusCode == http.StatusOK {
+		search.node = next
+	} else {
+		// No topic leaves the node, which may only be slow.
+		c.skippedUntil[next] = time.Now().Add(skipFailedFor)
+	}
 }
 
 // beginProbe returns the node to try next, or nil if the topic stays. Concurrent requests stay where they are served.
-func (c *cluster) beginProbe(topic string) *node {
+func (c *cluster) beginProbe(topic string) (_ *search, next *node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	search := c.searches[topic]
-	if search == nil || search.isProbing || !search.notLeaders[search.node] {
-		return nil
+	if search == nil || !search.notLeaders[search.node] || time.Now().Before(search.pausedUntil) {
+		return nil, nil
 	}
-	next := c.nextUsable(search.node, search.notLeaders)
-	if next == nil {
-		search.notLeaders = nil
-		search.pausedUntil = time.Now().Add(searchPause)
-		return nil
+	search.pausedUntil = time.Now().Add(searchPause)
+	if next = c.nextUsable(search.node, search.notLeaders); next == nil {
+		search.notLeaders = map[*node]bool{}
 	}
-	search.isProbing = true
-	return next
-}
-
-// endProbe moves no topic away from a node that has failed the probe, because the node may only be slow.
-func (c *cluster) endProbe(topic string, probed *node, isHealthy bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !isHealthy {
-		c.skippedUntil[probed] = time.Now().Add(skipFailedFor)
-	}
-	if search := c.searches[topic]; search != nil {
-		search.isProbing = false
-		if isHealthy {
-			search.node = probed
-		}
-	}
+	return search, next
 }
 
 // noteFailure moves all topics away from the node, so that they do not each wait for a node that hangs.
@@ -167,10 +154,10 @@ func (c *cluster) noteFailure(failed *node, kind failureKind) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.preferred == failed && kind != denied && kind != forwarding {
-		c.preferred = c.after(failed)[0]
+		c.preferred = failed.following[0]
 	}
 	c.skippedUntil[failed] = time.Now().Add(skipFailedFor)
-	next := valueOr(c.nextUsable(failed, nil), c.after(failed)[0])
+	next := valueOr(c.nextUsable(failed, nil), failed.following[0])
 	for _, search := range c.searches {
 		if search.node == failed {
 			search.node = next
@@ -180,7 +167,7 @@ func (c *cluster) noteFailure(failed *node, kind failureKind) {
 
 // nextUsable returns nil if every node is skipped or excluded.
 func (c *cluster) nextUsable(last *node, excluded map[*node]bool) *node {
-	for _, node := range c.after(last) {
+	for _, node := range last.following {
 		if !excluded[node] && time.Now().After(c.skippedUntil[node]) {
 			return node
 		}

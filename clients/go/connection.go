@@ -4,10 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"sync"
 	"time"
 )
@@ -17,13 +19,16 @@ type request struct {
 	method string
 	path   string
 	query  url.Values
-	body   []byte
+	// Header lines, each with its line break.
+	headers string
+	body    []byte
 	// How long a healthy node may hold the request.
 	wait time.Duration
 }
 
-// encode takes headers as whole lines, each with its line break.
+// encode takes the headers that change from attempt to attempt.
 func (r request) encode(authority, token, headers string) []byte {
+	headers += r.headers
 	if token != "" {
 		headers += "Authorization: Bearer " + token + "\r\n"
 	}
@@ -64,7 +69,7 @@ type connection struct {
 
 func (c *connection) exchange(encoded []byte) (*response, error) {
 	// A node that refuses an oversized body answers and closes without reading it. So an answer may follow an error.
-	if _, err := c.stream.Write(encoded); isTimeout(err) {
+	if _, err := c.stream.Write(encoded); errors.Is(err, os.ErrDeadlineExceeded) {
 		return nil, err
 	}
 	for {
@@ -85,5 +90,5 @@ func (c *connection) isDrained() bool {
 	// TLS has a buffer of its own, which only a read shows. A socket that allows no silence times out without reading.
 	c.socket.begin(context.Background(), 0)
 	_, err := c.reader.Peek(1)
-	return isTimeout(err)
+	return errors.Is(err, os.ErrDeadlineExceeded)
 }

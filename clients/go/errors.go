@@ -13,8 +13,6 @@ type Refused struct {
 // Error returns the code and the detail.
 func (e *Refused) Error() string { return e.Code + ": " + e.Detail }
 
-func isRefused(err error) bool { return errors.As(err, new(*Refused)) }
-
 // Unavailable means: keep the message, and publish it again with the same client and options, which stores it once.
 // Find it with [errors.As].
 type Unavailable struct {

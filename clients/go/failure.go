@@ -11,50 +11,46 @@ import (
 	"time"
 )
 
-// A failureKind is what a failed attempt proves.
+// A failureKind says what can help after a failed attempt.
 type failureKind int
 
 const (
-	// Every node would refuse the request.
-	refused failureKind = iota
+	// Another address may serve the request.
+	local failureKind = iota
+	// Every node would answer the same for now, so the address is not to blame.
+	clusterWide
+	// No retry helps.
+	final
 	// A token or certificate is wrong, perhaps only at this node.
 	denied
-	notStored
-	// A forwarding node has turned the search for a leader away, and done nothing.
+	// The address belongs to another cluster.
+	foreign
+	// A forwarding node has turned the search for a leader away.
 	forwarding
-	// The request may have been carried out.
-	unknown
 )
 
-// Another address would answer the same, but only for a while. Nothing is stored.
-var clusterWideCodes = map[string]bool{
-	"DUPLICATE_IN_FLIGHT": true, "TOO_MANY_DEFERRED": true, "TOO_MANY_TOPICS": true, "TOPIC_FULL": true,
-}
-
-// After a 5xx that has neither such a code nor a cluster-wide one, the message may be stored.
-var notStoredCodes = map[string]bool{
-	"AUTH_FAILED": true, "DISK_FULL": true, "NO_MEMORY_FOR_TOPIC": true, "RECOVERING": true, "RESTORING": true,
-	"TOO_MANY_NEW_TOPICS": true, "TOPIC_STOPPED": true,
-}
+// The values of X-NSQ-Retry. Any other value means local.
+var retryKinds = map[string]failureKind{"later": clusterWide, "never": final}
 
 type failure struct {
 	kind         failureKind
 	code, detail string
-	retryAfter   time.Duration
+	// The request may have been carried out.
+	isUnknown      bool
+	isAnswerOfNode bool
+	retryAfter     time.Duration
 }
 
-func (f *failure) isAnswerOfNode() bool {
-	return f.code != "NO_ANSWER" && f.code != "UNEXPECTED_ANSWER" && f.code != "BAD_CERTIFICATE"
-}
+func (f *failure) blamesAddress() bool { return f.kind != final && f.kind != clusterWide }
 
 // isFromNode is false for a proxy's own answer, which does not say what the node behind it has done.
 func (r *response) isFromNode() bool { return r.Header.Get("X-Nsq-Content-Type") != "" }
 
-func failureOfError(kind failureKind, err error) *failure {
+func failureOfError(err error, wasSent bool) *failure {
 	if isCertificateError(err) {
 		return &failure{kind: denied, code: "BAD_CERTIFICATE", detail: err.Error()}
 	}
-	return &failure{kind: kind, code: "NO_ANSWER", detail: err.Error()}
+	return &failure{code: "NO_ANSWER", detail: err.Error(), isUnknown: wasSent}
 }
 
 func isCertificateError(err error) bool {
@@ -71,25 +67,28 @@ func failureOfResponse(path string, answer *response) *failure {
 	status := answer.StatusCode
 	// A node or a proxy gives these before it handles the request, and a node adds none of its headers.
 	if status == http.StatusRequestURITooLong || status == http.StatusRequestHeaderFieldsTooLarge {
-		return &failure{kind: refused, code: "URL_TOO_LONG", detail: "the names are too long for a URL"}
+		return &failure{kind: final, code: "URL_TOO_LONG", detail: "the names are too long for a URL"}
 	}
 	if status == http.StatusRequestEntityTooLarge && path == publishPath && !answer.isFromNode() {
-		return &failure{kind: refused, code: "BODY_TOO_BIG", detail: "a proxy has refused the size of the request"}
+		return &failure{kind: final, code: "BODY_TOO_BIG", detail: "a proxy has refused the size of the request"}
 	}
 	retryAfter := RetryAfter(answer.Header.Get("Retry-After"))
 	var body struct{ Message, Detail string }
 	if !answer.isFromNode() || json.Unmarshal(answer.body.Bytes(), &body) != nil || body.Message == "" {
 		detail := fmt.Sprintf("status %d is not a node's answer: %.200q", status, answer.body.Bytes())
-		return &failure{kind: unknown, code: "UNEXPECTED_ANSWER", detail: detail, retryAfter: retryAfter}
+		return &failure{code: "UNEXPECTED_ANSWER", detail: detail, isUnknown: true, retryAfter: retryAfter}
 	}
-	kind := unknown
+	failed := &failure{code: body.Message, detail: valueOr(body.Detail, answer.Status), isAnswerOfNode: true, retryAfter: retryAfter}
 	switch {
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
-		kind = denied
-	case status >= 400 && status < 500, body.Message == "CALL_FORGOTTEN":
-		kind = refused
-	case notStoredCodes[body.Message], clusterWideCodes[body.Message]:
-		kind = notStored
+		failed.kind = denied
+	case status == http.StatusMisdirectedRequest:
+		failed.kind = foreign
+	case status >= 400 && status < 500:
+		failed.kind = final
+	default:
+		failed.kind = retryKinds[answer.Header.Get("X-Nsq-Retry")]
+		failed.isUnknown = answer.Header.Get("X-Nsq-May-Have-Stored") != "false"
 	}
-	return &failure{kind: kind, code: body.Message, detail: valueOr(body.Detail, answer.Status), retryAfter: retryAfter}
+	return failed
 }

@@ -5,7 +5,6 @@ package nsquorum
 import (
 	"context"
 	"crypto/rand"
-	"encoding/binary"
 	"time"
 )
 
@@ -32,17 +31,13 @@ func larger[T int | time.Duration](a, b T) T {
 	return b
 }
 
-// randomNumber avoids math/rand, which gives every process the same numbers in Go 1.19.
-func randomNumber() uint64 {
-	var data [8]byte
-	fillRandomly(data[:])
-	return binary.BigEndian.Uint64(data[:])
-}
-
-func fillRandomly(data []byte) {
+// randomBytes avoids math/rand, which gives every process the same numbers in Go 1.19.
+func randomBytes(count int) []byte {
+	data := make([]byte, count)
 	if _, err := rand.Read(data); err != nil {
 		panic("nsquorum: the system gives no random numbers: " + err.Error())
 	}
+	return data
 }
 
 // valuesOnly has the values of a context, but does not end with it.

@@ -1,10 +1,5 @@
 package nsquorum
 
-import (
-	"sync"
-	"sync/atomic"
-)
-
 // A State says how a worker is doing. A restart can help a worker that is [StateStuck] or [StateStopped].
 type State string
 
@@ -25,60 +20,27 @@ type Health struct {
 	LastError error
 }
 
-// A contact records how the nodes have answered a worker's latest requests.
-type contact struct {
-	log           Logger
-	nodeCount     int
-	polls         polls
-	hasBeenServed atomic.Bool
-
-	mu     sync.Mutex
-	health Health
-	// Each node's latest failure since any node has answered.
-	failures map[*node]failureKind
-}
-
-func (c *contact) get() Health {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.health
-}
-
-func (c *contact) noteAnswer(names pollNames) {
-	c.polls.noteReported(names.unanswered)
-	c.hasBeenServed.Store(true)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.health.State = StateWorking
-	c.failures = map[*node]failureKind{}
-}
-
-// noteFailure changes no state for the failure of one node among several.
-func (c *contact) noteFailure(at *node, failed *failure, names pollNames) {
-	if failed.kind == unknown && names.own != "" {
-		c.polls.noteUnanswered(names.own)
-	}
-	var lines postponed
-	defer lines.log()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.health.LastError = &Unavailable{Code: failed.code, Detail: failed.detail, MayBeStored: failed.kind == unknown}
-	if failed.kind == denied {
-		c.health.LastError = &Refused{failed.code, failed.detail}
-	}
-	c.failures[at] = failed.kind
-	denials := 0
-	for _, kind := range c.failures {
-		if kind == denied {
-			denials++
+// Health asks no node, so a probe can call it often.
+func (w *Worker) Health() Health {
+	w.channel.contact.mu.Lock()
+	health := w.channel.contact.health
+	w.channel.contact.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	hung := 0
+	for j := range w.held {
+		if j.seemsHung() {
+			hung++
 		}
 	}
-	if denials > c.nodeCount/2 {
-		if c.health.State != StateDenied && c.hasBeenServed.Load() {
-			lines.add(c.log.Warn, "the worker is denied, and keeps trying", "error", c.health.LastError)
-		}
-		c.health.State = StateDenied
-	} else if len(c.failures) == c.nodeCount {
-		c.health.State = StateUnreachable
+	switch {
+	case w.fatal != nil:
+		return Health{StateStopped, w.fatal}
+	case w.ended.Err() != nil:
+		health.State = StateStopped
+	// An outage also ends all leases, but restarting the worker would not help.
+	case health.State == StateWorking && hung >= w.options.Concurrency:
+		health.State = StateStuck
 	}
+	return health
 }

@@ -21,10 +21,7 @@ const (
 	hungAfter = 15 * time.Minute
 )
 
-var (
-	errClosed   = errors.New("the handler was cancelled when its worker was closed")
-	errSeenLoss = errors.New("the handler returned after it had seen that its lease was lost")
-)
+var errClosed = errors.New("the handler was cancelled when its worker was closed")
 
 // An identity is what all deliveries of a message share. The id alone is not enough, because another cluster reuses it.
 type identity struct {
@@ -117,7 +114,7 @@ func (j *job) runsWithoutLease() bool {
 
 // handle runs the job's handler, and passes its result on.
 func (w *Worker) handle(j *job) {
-	if w.giveBackIfEnded(j) {
+	if !w.beginJob(j) {
 		return
 	}
 	var ctx context.Context = handlerContext{j.ctx, &j.hasListened}
@@ -138,13 +135,13 @@ func (w *Worker) handle(j *job) {
 		}
 		result, err = w.endJob(j, result, err, details)
 		endSpan(err)
-		if result.Action == "" {
-			w.exchange(0, []item{result}, nil)
-			return
-		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.submit(result)
+		if j.isGivenBack {
+			delete(w.held, j)
+		} else {
+			w.submit(result)
+		}
 	}()
 	err = w.handler(ctx, j.message)
 	// Unwrapping an error that is a nil pointer can panic, so it must happen before the recover.
@@ -161,12 +158,10 @@ func chosenBy(err error) (result item) {
 		result.Action = "retry"
 		if retry.Delay > 0 {
 			result.Delay = durationText(retry.Delay)
-			result.askedDelay = retry.Delay
 		}
 	case errors.As(err, &later) && later != nil:
 		result.Action = "later"
 		result.Delay = durationText(later.Delay)
-		result.askedDelay = later.Delay
 	case errors.As(err, &bury) && bury != nil:
 		result.Action = "bury"
 	}
@@ -174,7 +169,6 @@ func chosenBy(err error) (result item) {
 }
 
 // endJob completes the handler's result. It also returns the error that counts. details are for the log.
-// The result has no action if Close has given the message back.
 func (w *Worker) endJob(j *job, result item, err error, details []any) (item, error) {
 	var lines postponed
 	defer lines.log()
@@ -184,21 +178,18 @@ func (w *Worker) endJob(j *job, result item, err error, details []any) (item, er
 	j.isRunning = false
 	w.running--
 	w.noteHandlerTime(time.Since(j.beganAt))
-	w.beginWaiting()
+	w.dispatch()
 	result.Receipt, result.job = j.lease.receipt, j
 	if j.isGivenBack {
-		return item{job: j}, errClosed
+		return item{}, errClosed
 	}
 	if err == nil && j.mayFinish() {
 		result.Action = "finish"
 		return result, nil
 	}
-	if err == nil && j.ctx.Err() == nil {
-		err = errSeenLoss
-	}
 	if result.Action == "" {
 		result.Action = "retry"
-		err = withCancellation(err, j.ctx.Err())
+		err = withCause(err, j.ctx.Err())
 		lines.add(w.log.Error, "the handler failed", append([]any{"error", err}, details...)...)
 	}
 	// Sprint survives an error that is a nil pointer. The cut may split a character, which is then dropped.
@@ -207,16 +198,18 @@ func (w *Worker) endJob(j *job, result item, err error, details []any) (item, er
 	return result, err
 }
 
-// withCancellation names why the handler was cancelled, if it was. Such a handler may have left its work undone.
-func withCancellation(err, contextErr error) error {
-	if contextErr == nil {
-		return err
-	}
+// withCause says why a handler that was cancelled or has returned nil has failed. It may have left its work undone.
+func withCause(err, contextErr error) error {
 	if err == nil {
 		err = contextErr
 	}
-	if errors.Is(contextErr, context.DeadlineExceeded) {
+	switch {
+	case err == nil:
+		return errors.New("the handler returned after it had seen that its lease was lost")
+	case errors.Is(contextErr, context.DeadlineExceeded):
 		return fmt.Errorf("the handler exceeded its HandlerTimeout: %w", err)
+	case contextErr != nil:
+		return fmt.Errorf("the handler lost its lease: %w", err)
 	}
-	return fmt.Errorf("the handler lost its lease: %w", err)
+	return err
 }

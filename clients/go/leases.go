@@ -1,9 +1,6 @@
 package nsquorum
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 const (
 	renewalsPerLease = 3
@@ -36,18 +33,16 @@ func (w *Worker) newLease(receipt string, beganAt time.Time, length time.Duratio
 	return granted
 }
 
-func (w *Worker) renewLeases(ctx context.Context) {
-	ticker := time.NewTicker(workerTick)
-	defer ticker.Stop()
+func (w *Worker) renewLeases() {
 	for {
 		select {
-		case <-ctx.Done():
+		case <-w.ended.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(workerTick):
 		}
 		due := w.dueRenewals()
 		for first := 0; first < len(due); first += itemsMax {
-			w.renew(ctx, due[first:smaller(first+itemsMax, len(due))])
+			w.renew(due[first:smaller(first+itemsMax, len(due))])
 		}
 	}
 }
@@ -65,11 +60,11 @@ func (w *Worker) dueRenewals() (due []item) {
 }
 
 // renew leaves a lease due until a node answers for it, even past its end, because a new leader holds it anew.
-func (w *Worker) renew(ctx context.Context, items []item) {
+func (w *Worker) renew(items []item) {
 	interval := w.channel.lease / renewalsPerLease
 	askedAt := time.Now()
-	answer, err := w.channel.post(ctx, items, interval)
-	if err != nil && ctx.Err() == nil {
+	answer, err := w.channel.post(w.ended, items, poll{}, interval)
+	if err != nil && w.ended.Err() == nil {
 		w.log.Warn("cannot extend leases", "error", err)
 	}
 	w.mu.Lock()
@@ -87,13 +82,13 @@ func (w *Worker) renew(ctx context.Context, items []item) {
 }
 
 // watchHandlers cancels the handlers that have lost their leases, and notes those that are overdue. It gives back the
-// messages that wait for them in vain. It returns true if overdue handlers keep the worker from working, or from ending.
+// messages that wait for them in vain.
 func (w *Worker) watchHandlers() (isStuck bool) {
 	var lines postponed
 	defer lines.log()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.returnWaiting()
+	w.dispatch()
 	hung := 0
 	for j := range w.held {
 		if j.runsWithoutLease() && !j.isLossLogged {
@@ -113,5 +108,7 @@ func (w *Worker) watchHandlers() (isStuck bool) {
 		}
 	}
 	isEnding := w.isStopping() && w.reserved == 0
-	return hung > 0 && hung == len(w.held) && (isEnding || hung >= w.options.Concurrency)
+	w.isStuck = hung > 0 && hung == len(w.held) && (isEnding || hung >= w.options.Concurrency)
+	w.changed.Signal()
+	return w.isStuck
 }

@@ -22,10 +22,13 @@ const (
 // A node is one of the given servers, with the connections to it.
 type node struct {
 	authority, host, port string
+	// All nodes in turn, with this one last.
+	following []*node
 	// It is nil for plain HTTP.
 	tls *tls.Config
 	// The nanoseconds that cancelled requests have waited in all, since the node's latest answer.
-	waitedInVain atomic.Int64
+	waitedInVain      atomic.Int64
+	isLoggedAsForeign atomic.Bool
 
 	mu       sync.Mutex
 	idle     []*connection
@@ -40,7 +43,7 @@ func (n *node) send(ctx context.Context, encoded []byte, silenceMax time.Duratio
 	if conn == nil {
 		var err error
 		if conn, err = n.connect(ctx, silenceMax); err != nil {
-			return nil, failureOfError(notStored, err)
+			return nil, failureOfError(err, false)
 		}
 	}
 	conn.socket.begin(ctx, silenceMax)
@@ -49,7 +52,7 @@ func (n *node) send(ctx context.Context, encoded []byte, silenceMax time.Duratio
 	if err != nil {
 		conn.socket.Close()
 		n.noteError(conn.address, began, err)
-		return nil, failureOfError(unknown, err)
+		return nil, failureOfError(err, true)
 	}
 	n.waitedInVain.Store(0)
 	// After an error status, the server may not have read the whole request.
@@ -126,20 +129,12 @@ func (n *node) noteError(address string, began time.Time, err error) {
 	}
 }
 
-// leave drops the address's idle connections, because they would fail too, one after the other.
+// leave drops the idle connections, because they would fail too, one after the other.
 func (n *node) leave(address string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.failedAt[address] = time.Now()
-	var kept []*connection
-	for _, conn := range n.idle {
-		if conn.address == address {
-			conn.socket.Close()
-		} else {
-			kept = append(kept, conn)
-		}
-	}
-	n.idle = kept
+	n.closeIdle()
 }
 
 // outlastsCallers finds a hanging node whose callers all cancel before silenceMax, as those of a web server may.
@@ -174,6 +169,11 @@ func (n *node) close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.isClosed = true
+	n.closeIdle()
+}
+
+// closeIdle needs the lock.
+func (n *node) closeIdle() {
 	for _, conn := range n.idle {
 		conn.socket.Close()
 	}

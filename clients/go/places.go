@@ -2,87 +2,76 @@ package nsquorum
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
-// receiveMessages keeps the worker's places filled. It returns once the worker has stopped and holds no message.
-func (w *Worker) receiveMessages(ctx context.Context) {
-	for !w.isStopping() {
-		count, _ := w.reserve(0)
-		if count <= 0 {
-			w.changed.wait(ctx)
-			continue
-		}
-		deliveries, err := w.channel.receive(ctx, count, w.stopping.Done())
-		if err != nil {
+// receiveMessages keeps the worker's places filled. It ends the worker once that has stopped and holds no message.
+func (w *Worker) receiveMessages() {
+	for asked := w.nextPoll(); asked.count > 0; asked = w.nextPoll() {
+		// A poll outlasts any outage, so any other error means that the worker has stopped.
+		answer, err := w.channel.ask(w.ended, nil, asked, w.stopping.Done())
+		if errors.As(err, new(*Refused)) {
 			w.fail(err)
 		}
-		w.exchange(count, nil, deliveries)
+		w.exchange(asked, nil, answer)
 	}
-	for ctx.Err() == nil && w.holdsMessages() {
-		w.changed.wait(ctx)
+	if _, unanswered, _ := w.channel.contact.namesFor("/settle"); len(unanswered) > 0 {
+		// If this last report fails, the messages of those polls wait for their leases to end.
+		_, _ = w.channel.post(w.ended, []item{}, poll{}, lastReportTimeout)
 	}
-	w.channel.reportUnanswered(ctx)
+	w.end()
 }
 
-// A wakeUp remembers one signal, so that none is lost between a look at the state and the wait.
-type wakeUp chan struct{}
-
-func newWakeUp() wakeUp { return make(wakeUp, 1) }
-
-func (c wakeUp) wait(ctx context.Context) {
-	select {
-	case <-c:
-	case <-ctx.Done():
-	}
-}
-
-func (c wakeUp) signal() {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-func (w *Worker) holdsMessages() bool {
+// nextPoll waits for a free place. It asks for nothing if the worker can end.
+func (w *Worker) nextPoll() poll {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.held) > 0
+	for !w.isStuck && (!w.isStopping() || len(w.held) > 0) {
+		if asked := w.reserve(0); asked.count > 0 {
+			return asked
+		}
+		w.changed.Wait()
+	}
+	return poll{}
 }
 
-// reserve returns how many messages a poll may ask for, if it settles so many itself. It sets the free places among them
-// aside. The worker has a place for each handler, and for each message that it may fetch ahead.
-func (w *Worker) reserve(settling int) (count, reserved int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	count = smaller(itemsMax, w.options.Concurrency+w.ahead()-len(w.held)-w.reserved+settling)
-	reserved = larger(0, count-settling)
+// reserve returns what a poll may ask for, if it settles so many messages itself. The worker has a place for each
+// handler, and for each message that it may fetch ahead. It needs the lock.
+func (w *Worker) reserve(settling int) poll {
+	count := smaller(itemsMax, w.options.Concurrency+w.ahead()-len(w.held)-w.reserved+settling)
+	if count <= 0 || w.isStopping() {
+		return poll{}
+	}
+	isAhead := w.running+len(w.waiting)+w.asked >= w.options.Concurrency
+	reserved := larger(0, count-settling)
+	w.asked += count
 	w.reserved += reserved
-	return count, reserved
+	return poll{count, reserved, isAhead}
 }
 
 // exchange frees the places of a request that has ended, and fills them with its deliveries. That is one step, so that
 // no other poll takes those places, and no stopping worker ends in between.
-func (w *Worker) exchange(reserved int, settled []item, deliveries []delivery) {
+func (w *Worker) exchange(asked poll, settled []item, answer channelAnswer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.reserved -= reserved
+	w.asked -= asked.count
+	w.reserved -= asked.reserved
 	for _, item := range settled {
 		delete(w.held, item.job)
 		if w.newest[item.job.identity] == item.job {
 			delete(w.newest, item.job.identity)
 		}
 	}
-	for _, delivered := range deliveries {
-		w.take(delivered)
+	for _, delivered := range answer.Messages {
+		w.take(delivered, w.newLease(delivered.Receipt, answer.askedAt, w.channel.lease))
 	}
-	w.changed.signal()
+	w.changed.Signal()
 }
 
 // take needs the lock.
-func (w *Worker) take(delivered delivery) {
+func (w *Worker) take(delivered delivery, lease lease) {
 	key := identityOf(&delivered.Message)
-	lease := w.newLease(delivered.Receipt, delivered.leasedAt, w.channel.lease)
 	switch known := w.newest[key]; {
 	case known != nil && known.isWaiting:
 		known.lease, known.message = lease, &delivered.Message
@@ -91,30 +80,30 @@ func (w *Worker) take(delivered delivery) {
 		known.lease = lease
 		return
 	}
-	j := &job{identity: key, message: &delivered.Message, lease: lease, ctx: valuesOnly{w.stopping}}
+	j := &job{identity: key, message: &delivered.Message, lease: lease, isWaiting: true, arrivedAt: time.Now()}
 	w.held[j] = true
 	w.newest[key] = j
-	switch {
-	// The poll may be older than the stop.
-	case w.isStopping():
-		w.giveBack(j)
-	case w.running < w.options.Concurrency:
-		w.beginJob(j)
-	default:
-		j.isWaiting, j.arrivedAt = true, time.Now()
-		w.waiting = append(w.waiting, j)
-	}
+	w.waiting = append(w.waiting, j)
+	w.dispatch()
 }
 
-// beginJob needs the lock.
-func (w *Worker) beginJob(j *job) {
+// beginJob runs in the handler's goroutine, so that the lease is checked in the last moment before the handler.
+func (w *Worker) beginJob(j *job) (hasBegun bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if j.lease.hasEnded() || w.isStopping() {
+		w.giveBack(j)
+		w.running--
+		w.dispatch()
+		return false
+	}
 	j.beganAt = time.Now()
 	j.isLastAttempt = j.message.IsLastAttempt
 	if w.options.HandlerTimeout > 0 {
 		j.overdueAt = j.beganAt.Add(w.options.HandlerTimeout)
-		j.ctx, j.cancel = context.WithDeadline(j.ctx, j.overdueAt)
+		j.ctx, j.cancel = context.WithDeadline(valuesOnly{w.stopping}, j.overdueAt)
 	} else {
-		j.ctx, j.cancel = context.WithCancel(j.ctx)
+		j.ctx, j.cancel = context.WithCancel(valuesOnly{w.stopping})
 	}
 	j.message.isLeaseLost = func() bool {
 		w.mu.Lock()
@@ -123,23 +112,7 @@ func (w *Worker) beginJob(j *job) {
 		j.hasSeenLoss = j.hasSeenLoss || isLost
 		return isLost
 	}
-	j.isRunning = true
-	w.running++
-	w.spawn(func() { w.handle(j) })
-}
-
-// giveBackIfEnded frees the handler of a job whose lease has ended before the handler could begin.
-func (w *Worker) giveBackIfEnded(j *job) (hasEnded bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !j.lease.hasEnded() {
-		return false
-	}
-	j.cancel()
-	j.isRunning = false
-	w.running--
-	w.giveBack(j)
-	w.beginWaiting()
+	j.isWaiting, j.isRunning = false, true
 	return true
 }
 
@@ -160,9 +133,7 @@ func (w *Worker) cancelHandlers() (count int) {
 		givenBack := &job{identity: j.identity, lease: j.lease}
 		w.held[givenBack] = true
 		delay := durationText(w.channel.lease)
-		result := item{Receipt: j.lease.receipt, Action: "later", Reason: errClosed.Error(), Delay: delay, job: givenBack}
-		result.askedDelay = w.channel.lease
-		w.submit(result)
+		w.submit(item{Receipt: j.lease.receipt, Action: "later", Reason: errClosed.Error(), Delay: delay, job: givenBack})
 	}
 	return count
 }

@@ -8,18 +8,14 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"strings"
 	"time"
 )
 
 const (
-	// The server's limits. A trace context that would exceed one is left out.
-	headersMax          = 16
-	headerBytesMax      = 2048
-	batchHeaderBytesMax = 4 << 20
-
 	publishPath = "/publish"
 	callIDBytes = 16
+	// A call begins with its id and its age.
+	callHeadBytes = callIDBytes + 4
 )
 
 // PublishOptions are the optional parts of a publish.
@@ -61,12 +57,9 @@ type confirmation struct {
 	Once *bool
 }
 
-func (c *confirmation) read(answer *response) error {
+func (c *confirmation) read(body []byte) bool {
 	*c = confirmation{Duplicates: -1}
-	if err := json.Unmarshal(answer.body.Bytes(), c); err != nil || c.Once == nil {
-		return errors.New("the body is no confirmation")
-	}
-	return nil
+	return json.Unmarshal(body, c) == nil && c.Once != nil
 }
 
 // Publish returns once the message is stored, or fails with [*Refused] or [*Unavailable]. options may be nil.
@@ -101,10 +94,11 @@ func (c *Client) PublishMessages(ctx context.Context, topic string, messages []O
 	return PublishedBatch{Duplicates: stored.Duplicates}, err
 }
 
-func appendMessages(data []byte, messages []Outgoing, trace map[string]string) []byte {
-	data = binary.BigEndian.AppendUint32(data, uint32(len(messages)))
+// encodeCall leaves room for the call's id and age.
+func encodeCall(messages []Outgoing) []byte {
+	data := binary.BigEndian.AppendUint32(make([]byte, callHeadBytes), uint32(len(messages)))
 	for _, message := range messages {
-		text := message.Options.encode(trace, len(messages))
+		text := message.Options.encode()
 		data = binary.BigEndian.AppendUint32(data, uint32(milliseconds(message.Options.Delay)))
 		data = append(binary.BigEndian.AppendUint32(data, uint32(len(text))), text...)
 		data = append(binary.BigEndian.AppendUint32(data, uint32(len(message.Body))), message.Body...)
@@ -120,7 +114,7 @@ func setAge(call []byte, since time.Time) {
 }
 
 // encode returns the keys and headers as a query.
-func (o *PublishOptions) encode(trace map[string]string, batchSize int) string {
+func (o *PublishOptions) encode() string {
 	query := url.Values{}
 	if o.DedupKey != "" {
 		query.Set("dedup_key", o.DedupKey)
@@ -128,13 +122,8 @@ func (o *PublishOptions) encode(trace map[string]string, batchSize int) string {
 	if o.OrderKey != "" {
 		query.Set("order_key", o.OrderKey)
 	}
-	if !hasRoomFor(trace, o.Headers, batchSize) {
-		trace = nil
-	}
-	for _, headers := range []map[string]string{o.Headers, trace} {
-		for name, value := range headers {
-			query.Set("header."+name, value)
-		}
+	for name, value := range o.Headers {
+		query.Set("header."+name, value)
 	}
 	return query.Encode()
 }
@@ -153,51 +142,30 @@ func (c *Client) store(ctx context.Context, topic string, messages []Outgoing, b
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	call := &call{cluster: c.cluster, budget: &c.budget, triedNode: c.cluster.nodes[0]}
-	var trace map[string]string
+	req := request{path: publishPath, query: url.Values{"topic": {topic}}}
 	if c.tracer != nil {
-		var end func(string, error)
-		trace, end = c.tracer.StartSend(ctx, topic, batchSize)
+		trace, end := c.tracer.StartSend(ctx, topic, batchSize)
 		defer func() { end(net.JoinHostPort(call.triedNode.host, call.triedNode.port), err) }()
+		req.headers = traceHeaders(trace)
 	}
 	for _, message := range messages {
 		if delay := message.Options.Delay; delay > delayMax {
 			return confirmation{}, &Refused{"INVALID_DEFER", fmt.Sprintf("the delay %s exceeds every max_defer", delay)}
 		}
 	}
-	taken := c.resends.take(topic, messages)
-	call.unknownSince = taken.since
-	body := appendMessages(binary.BigEndian.AppendUint32(taken.id[:], 0), messages, trace)
-	req := request{path: publishPath, query: url.Values{"topic": {topic}}, body: body}
+	req.body = encodeCall(messages)
+	call.unknownSince = c.resends.giveID(topic, req.body)
 	var stored confirmation
 	if err = call.ask(ctx, req, stored.read); err == nil {
 		return stored, nil
 	}
-	var refusal *Refused
-	isForgotten := errors.As(err, &refusal) && refusal.Code == "CALL_FORGOTTEN"
-	if call.mayBeStored() && !isForgotten {
-		c.resends.keep(unknownCall{digestOf(topic, messages), taken.id, call.unknownSince})
+	if call.mayBeStored() && !call.staysUnknown {
+		c.resends.keep(topic, req.body, call.unknownSince)
 	}
-	if refusal != nil && (call.hasUnknownAttempt || isForgotten) {
+	var refusal *Refused
+	if errors.As(err, &refusal) && call.hasUnknownAttempt {
 		detail := refusal.Detail + ", but an earlier attempt may have stored the message"
 		return confirmation{}, &Unavailable{Code: refusal.Code, Detail: detail, MayBeStored: true}
 	}
 	return confirmation{}, err
-}
-
-// hasRoomFor says whether a trace context fits beside the caller's headers, which take precedence.
-func hasRoomFor(trace, own map[string]string, batchSize int) bool {
-	textBytes := 0
-	for name, value := range own {
-		if strings.EqualFold(name, "traceparent") || strings.EqualFold(name, "tracestate") {
-			return false
-		}
-		textBytes += len(name) + len(value)
-	}
-	for name, value := range trace {
-		textBytes += len(name) + len(value)
-	}
-	count := len(own) + len(trace)
-	// A checksum, and two lengths for each header.
-	storedBytes := textBytes + 4 + 4*count
-	return count <= headersMax && textBytes <= headerBytesMax && storedBytes*batchSize <= batchHeaderBytesMax
 }

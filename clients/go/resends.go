@@ -9,9 +9,8 @@ import (
 const unknownCallsMax = 1024
 
 type unknownCall struct {
-	digest [sha256.Size]byte
-	id     [callIDBytes]byte
-	since  time.Time
+	digest, id string
+	since      time.Time
 }
 
 // resends has the ids of calls that may have stored. A program's resend takes the id, and so stores once.
@@ -20,12 +19,13 @@ type resends struct {
 	calls []unknownCall
 }
 
-// digestOf leaves the trace context out, because a resend has another one.
-func digestOf(topic string, messages []Outgoing) [sha256.Size]byte {
-	return sha256.Sum256(appendMessages([]byte(topic+"\x00"), messages, nil))
+func digestOf(topic string, encoded []byte) string {
+	digest := sha256.Sum256(encoded[callHeadBytes:])
+	return string(digest[:]) + topic
 }
 
-func (r *resends) keep(call unknownCall) {
+func (r *resends) keep(topic string, encoded []byte, since time.Time) {
+	call := unknownCall{digestOf(topic, encoded), string(encoded[:callIDBytes]), since}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.calls = append(r.calls, call); len(r.calls) > unknownCallsMax {
@@ -33,22 +33,23 @@ func (r *resends) keep(call unknownCall) {
 	}
 }
 
-// take returns the oldest equal call, or else a new id without a time.
-func (r *resends) take(topic string, messages []Outgoing) (fresh unknownCall) {
-	fillRandomly(fresh.id[:])
+// giveID writes the id of the oldest equal call into an encoded call, and returns its time. Or else it writes a new id.
+func (r *resends) giveID(topic string, encoded []byte) (since time.Time) {
+	copy(encoded, randomBytes(callIDBytes))
 	if r.isEmpty() {
-		return fresh
+		return time.Time{}
 	}
-	digest := digestOf(topic, messages)
+	digest := digestOf(topic, encoded)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, call := range r.calls {
 		if call.digest == digest {
 			r.calls = append(r.calls[:i], r.calls[i+1:]...)
-			return call
+			copy(encoded, call.id)
+			return call.since
 		}
 	}
-	return fresh
+	return time.Time{}
 }
 
 func (r *resends) isEmpty() bool {

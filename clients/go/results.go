@@ -1,62 +1,57 @@
 package nsquorum
 
-import "context"
-
-// A resultQueue has results that wait for the request before them. The worker's lock guards it.
-type resultQueue struct {
-	items []item
-	added wakeUp
-}
-
-// submit needs the lock.
+// submit lets a result wait for the request before it, so that results share requests. It needs the lock.
 func (w *Worker) submit(result item) {
-	queue := &w.failed
-	if result.Action == "finish" || result.Action == "return" {
-		queue = &w.succeeded
+	w.results = append(w.results, result)
+	if items := w.results; len(items) == itemsMax {
+		// A full request gains nothing by waiting. The worker's places bound how many are under way.
+		w.results = nil
+		w.spawn(func() { w.settle(items) })
+	} else if !w.isSettling {
+		w.isSettling = true
+		w.spawn(w.settleResults)
 	}
-	queue.items = append(queue.items, result)
-	if len(queue.items) < itemsMax {
-		queue.added.signal()
-		return
-	}
-	// A full request gains nothing by waiting. The worker's places bound how many are under way.
-	items := queue.take()
-	w.spawn(func() { w.settle(w.ended, items) })
 }
 
-func (q *resultQueue) take() (items []item) {
-	items, q.items = q.items, nil
+func (w *Worker) settleResults() {
+	for items := w.takeResults(); len(items) > 0; items = w.takeResults() {
+		w.settle(items)
+	}
+}
+
+func (w *Worker) takeResults() (items []item) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	items, w.results = w.results, nil
+	w.isSettling = len(items) > 0
 	return items
 }
 
-func (w *Worker) settleResults(ctx context.Context, queue *resultQueue) {
-	for ctx.Err() == nil {
-		queue.added.wait(ctx)
-		w.mu.Lock()
-		items := queue.take()
-		w.mu.Unlock()
-		if len(items) > 0 {
-			w.settle(ctx, items)
-		}
+func (w *Worker) settle(items []item) {
+	asked := w.pollWith(items)
+	answer, err := w.channel.post(w.ended, items, asked, settleTimeout)
+	if err != nil && asked.count > 0 {
+		w.channel.takesResultsWithPolls.Store(false)
+		answer, err = w.channel.post(w.ended, items, poll{}, settleTimeout)
 	}
+	if err != nil {
+		w.log.Error("cannot settle messages, which may repeat", "count", len(items), "error", err)
+	}
+	w.exchange(asked, items, answer)
 }
 
-func (w *Worker) settle(ctx context.Context, items []item) {
-	if w.mayReceiveWith(items) {
-		if count, reserved := w.reserve(len(items)); count > 0 {
-			w.exchange(reserved, items, w.channel.finishAndReceive(ctx, items, count))
-			return
-		}
+// pollWith asks for nothing if the results must travel alone.
+func (w *Worker) pollWith(items []item) poll {
+	if !w.channel.takesResultsWithPolls.Load() {
+		return poll{}
 	}
-	w.channel.settle(ctx, items)
-	w.exchange(0, items, nil)
-}
-
-func (w *Worker) mayReceiveWith(items []item) bool {
 	for _, item := range items {
-		if item.Action != "finish" {
-			return false
+		// The poll would take the same message again.
+		if item.Action == "return" {
+			return poll{}
 		}
 	}
-	return w.channel.takesResultsWithPolls.Load() && !w.isStopping()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.reserve(len(items))
 }

@@ -59,7 +59,8 @@ func parseNodes(config Config) ([]*node, error) {
 		}
 		node := &node{authority: address.Host, host: address.Hostname()}
 		node.port = valueOr(address.Port(), defaultPorts[address.Scheme])
-		if address.Scheme == "" && hasToken && !isLoopback(node.host) {
+		isLoopback := strings.EqualFold(node.host, "localhost") || net.ParseIP(node.host).IsLoopback()
+		if address.Scheme == "" && hasToken && !isLoopback {
 			return nil, fmt.Errorf("the token would go to %s without TLS: write https:// and the node's HTTPS port, "+
 				"or http://%[1]s to accept clear text", net.JoinHostPort(node.host, node.port))
 		}
@@ -70,10 +71,6 @@ func parseNodes(config Config) ([]*node, error) {
 		nodes = append(nodes, node)
 	}
 	return nodes, nil
-}
-
-func isLoopback(host string) bool {
-	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
 func parseServer(server string) (*url.URL, error) {

@@ -71,8 +71,3 @@ func (s *socket) move(readOrWrite func([]byte) (int, error), data []byte) (int, 
 	}
 	return 0, os.ErrDeadlineExceeded
 }
-
-func isTimeout(err error) bool {
-	var netError net.Error
-	return errors.As(err, &netError) && netError.Timeout()
-}

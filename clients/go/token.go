@@ -20,15 +20,14 @@ type token struct {
 }
 
 func newToken(text, file string) (*token, error) {
-	if text != "" && file != "" {
-		return nil, errors.New("give either Token or TokenFile")
-	}
 	t := &token{}
 	t.text.Store(&text)
-	if text != "" {
+	switch {
+	case text != "" && file != "":
+		return nil, errors.New("give either Token or TokenFile")
+	case text != "":
 		return t, t.set(text)
-	}
-	if file == "" {
+	case file == "":
 		return t, nil
 	}
 	// Symbolic links stay unresolved, because Kubernetes renews a secret by changing one.

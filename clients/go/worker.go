@@ -33,15 +33,11 @@ type WorkerOptions struct {
 //
 // It outlasts outages and, once a node has served it, denials.
 type Worker struct {
-	channel *channel
-	handler Handler
-	options WorkerOptions
-	log     Logger
-	tracer  Tracer
-	// Results wait apart, because a node that has no room for a retry fails the whole request.
-	succeeded, failed resultQueue
-	// Wakes the goroutine that waits for a free place.
-	changed    wakeUp
+	channel    *channel
+	handler    Handler
+	options    WorkerOptions
+	log        Logger
+	tracer     Tracer
 	goroutines sync.WaitGroup
 	// The context of the worker's requests, which outlast a stop.
 	ended context.Context
@@ -50,6 +46,8 @@ type Worker struct {
 	done chan struct{}
 
 	mu sync.Mutex
+	// Wakes the goroutine that waits for a free place.
+	changed sync.Cond
 	// It ends when the worker must take no more messages. It is set once, by Run, Start or an earlier Close.
 	stopping context.Context
 	stop     context.CancelFunc
@@ -57,11 +55,17 @@ type Worker struct {
 	newest   map[identity]*job
 	// The held messages that have not begun, the oldest first. There are none while a handler is free.
 	waiting []*job
+	// The handlers that run, or are about to.
 	running int
 	// An estimate for the next handler. It is 0 until the first has returned.
 	handlerTime time.Duration
-	// The free places that polls have asked messages for.
-	reserved int
+	// The sums of the open polls' count and reserved.
+	asked, reserved int
+	// Fewer than itemsMax results, which wait for the request before them.
+	results    []item
+	isSettling bool
+	// Overdue handlers keep the worker from working, or from ending.
+	isStuck bool
 	// The error that has ended the worker, or is about to.
 	fatal error
 }
@@ -75,15 +79,15 @@ func (c *Client) Worker(topic, channelName string, handler Handler, options *Wor
 	log := channelLogger{c.cluster.log, topic, channelName}
 	source := &channel{cluster: c.cluster, log: log, topic: topic, name: channelName}
 	source.lease = valueOr(chosen.Lease, defaultLease)
-	source.clientID = valueOr(chosen.ClientID, fmt.Sprintf("%s-%d-%06x", host, os.Getpid(), randomNumber()%(1<<24)))
+	source.clientID = valueOr(chosen.ClientID, fmt.Sprintf("%s-%d-%x", host, os.Getpid(), randomBytes(3)))
 	source.contact = &contact{
 		log: log, nodeCount: len(c.cluster.nodes), health: Health{State: StateStarting}, failures: map[*node]failureKind{},
 	}
 	w := &Worker{
 		channel: source, handler: handler, options: chosen, log: log, tracer: c.tracer,
-		succeeded: resultQueue{added: newWakeUp()}, failed: resultQueue{added: newWakeUp()}, changed: newWakeUp(),
 		done: make(chan struct{}), held: map[*job]bool{}, newest: map[identity]*job{},
 	}
+	w.changed.L = &w.mu
 	w.ended, w.end = context.WithCancel(context.Background())
 	return w
 }
@@ -143,33 +147,12 @@ func (w *Worker) Close(ctx context.Context) error {
 		}
 		return ctx.Err()
 	}
-	if w.holdsMessages() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.held) > 0 {
 		return ErrStuck
 	}
 	return nil
-}
-
-// Health asks no node, so a probe can call it often.
-func (w *Worker) Health() Health {
-	health := w.channel.contact.get()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	hung := 0
-	for j := range w.held {
-		if j.seemsHung() {
-			hung++
-		}
-	}
-	switch {
-	case w.fatal != nil:
-		return Health{StateStopped, w.fatal}
-	case w.ended.Err() != nil:
-		health.State = StateStopped
-	// An outage also ends all leases, but restarting the worker would not help.
-	case health.State == StateWorking && hung >= w.options.Concurrency:
-		health.State = StateStuck
-	}
-	return health
 }
 
 func (w *Worker) begin(ctx context.Context) error {
@@ -190,29 +173,19 @@ func (w *Worker) begin(ctx context.Context) error {
 }
 
 func (w *Worker) work() error {
-	w.spawn(func() { w.renewLeases(w.ended) })
-	w.spawn(func() { w.settleResults(w.ended, &w.succeeded) })
-	w.spawn(func() { w.settleResults(w.ended, &w.failed) })
-	w.spawn(func() {
-		w.receiveMessages(w.ended)
-		w.end()
-	})
-	ticker := time.NewTicker(workerTick)
-	defer ticker.Stop()
-	for stopped := w.stopping.Done(); !w.watchHandlers(); w.changed.signal() {
+	w.spawn(w.renewLeases)
+	w.spawn(w.receiveMessages)
+	for !w.watchHandlers() {
 		select {
-		case <-ticker.C:
-		case <-stopped:
-			stopped = nil
+		case <-time.After(workerTick):
 		case <-w.ended.Done():
 			w.goroutines.Wait()
 			return w.fatal
 		}
 	}
 	// The hung handlers cannot be waited for.
-	err := w.fail(ErrStuck)
-	w.end()
-	return err
+	defer w.end()
+	return w.fail(ErrStuck)
 }
 
 func (w *Worker) spawn(run func()) {
