@@ -1,8 +1,11 @@
 package nsquorum;
 
+import java.util.Collections;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.BooleanSupplier;
@@ -10,6 +13,9 @@ import java.util.function.Function;
 
 /** All attempts for one outcome: which node gets a request, when it is repeated, and how it ends. */
 final class Call {
+    /** The body of a node's 200, and the attempt that has got it. */
+    record Answer(String text, Node node, Moment askedAt, long roundTripNs) {}
+
     private static final long PAUSE_FIRST_MS = 50;
     private static final long PAUSE_MAX_MS = 2000;
     // Retry-After speaks only for the address that sent it.
@@ -24,10 +30,11 @@ final class Call {
     private final long deadline;
     private final BooleanSupplier isCancelled;
     private final Set<Node> denying = new HashSet<>();
+    private final Set<Node> ofOtherClusters = new HashSet<>();
+    // Has each address at which the call has failed.
     private final Map<Node, Long> notBefore = new HashMap<>();
     private Node lastTried;
     private Moment lastTriedAt;
-    private long roundTripNs;
     // When the first attempt began whose outcome is unknown, or null. A resend inherits it.
     private Moment unknownSince;
     private boolean hasUnknownAttempt;
@@ -38,23 +45,20 @@ final class Call {
         this.caller = caller;
         this.deadline = deadline;
         this.isCancelled = isCancelled;
-        this.lastTried = cluster.preferred().get();
+        this.lastTried = cluster.preferred.get();
     }
 
     static Call within(long timeoutMs, Cluster cluster, Budget budget, Caller caller) {
         return new Call(cluster, budget, caller, Time.now() + timeoutMs, Thread.currentThread()::isInterrupted);
     }
 
-    boolean mayBeStored() {
-        return unknownSince != null;
-    }
-
     boolean hasUnknownAttempt() {
         return hasUnknownAttempt;
     }
 
-    Moment unknownSince() {
-        return unknownSince;
+    /** Present if a resend should take this call's id. */
+    Optional<Moment> unknownSince() {
+        return Optional.ofNullable(unknownSince);
     }
 
     void inherit(Moment unknownSince) {
@@ -65,56 +69,40 @@ final class Call {
         return lastTried;
     }
 
-    Moment lastTriedAt() {
-        return lastTriedAt;
-    }
-
-    /** Of the latest attempt that has got an answer. */
-    long roundTripNs() {
-        return roundTripNs;
-    }
-
-    /** {@code read} gets a node's 200, and throws if that has the wrong form. */
-    <T> T ask(Request request, Function<Response, T> read) {
+    /** {@code read} throws if the answer has the wrong form. */
+    <T> T ask(Request request, Function<Answer, T> read) {
         return ask(request, read, Long.MAX_VALUE);
     }
 
-    <T> T askOnce(Request request, Function<Response, T> read) {
+    <T> T askOnce(Request request, Function<Answer, T> read) {
         return ask(request, read, 1);
     }
 
-    private <T> T ask(Request request, Function<Response, T> read, long attemptsMax) {
+    private <T> T ask(Request request, Function<Answer, T> read, long attemptsMax) {
         checkMaySend();
-        cluster.seekLeader(request, deadline);
+        cluster.seekLeader(request.topic(), deadline);
         // An interrupt or a stop may have come during a probe.
         checkMaySend();
-        Node node = cluster.firstFor(request);
+        Node node = cluster.leaders.nodeOf(request.topic()).orElseGet(cluster.preferred::get);
         // Only the first round, so that a forwarding node remains the fallback when the cluster is down.
-        int seekingLeft = node.equals(cluster.preferred().get()) ? 0 : cluster.nodes().size();
+        int seekingCount = node.equals(cluster.preferred.get()) ? 0 : cluster.nodes.size();
         long pauseMs = PAUSE_FIRST_MS;
         // A node's last answer, or else the last failure.
         Failure cause = null;
         String causeDetail = null;
         long failures = 0;
-        while (true) {
-            String token = cluster.token().value();
-            boolean isSeeking = seekingLeft > 0;
-            Request sent = prepare(request);
-            if (isSeeking) {
-                seekingLeft--;
-                sent = sent.seekingLeader();
-            }
+        for (long tried = 0; ; tried++) {
+            String token = cluster.token.value();
+            boolean isSeeking = tried < seekingCount;
+            Request sent = prepare(isSeeking ? request.seekingLeader() : request, node);
             try {
-                T result = attempt(node, sent, token, read, failures > 0);
-                if (failures > 0) {
-                    cluster.preferred().set(node);
-                }
-                budget.add();
-                return result;
+                return attempt(node, sent, token, read, failures > 0);
             } catch (Failure failure) {
-                if (isSeeking && failure.isOfForwardingNode()) {
-                    cluster.skip(node);
-                    node = cluster.after(node);
+                noteFailure(node, sent, failure);
+                Node next = node.successors(cluster.nodes).get(0);
+                if (isSeeking && failure.code.equals("FORWARDING_NODE")) {
+                    cluster.leaders.noteFailure(node);
+                    node = next;
                     continue;
                 }
                 failures++;
@@ -122,11 +110,7 @@ final class Call {
                 switch (failure.kind) {
                     case REFUSED -> throw new Refused(failure.code, detail);
                     case DENIED -> noteDenial(node, token, new Refused(failure.code, detail));
-                    case NOT_STORED, UNKNOWN -> cluster.preferred().compareAndSet(node, cluster.after(node));
-                }
-                if (failure.kind == Failure.Kind.UNKNOWN) {
-                    hasUnknownAttempt = true;
-                    unknownSince = mayBeStored() ? unknownSince : lastTriedAt;
+                    case CLUSTER_WIDE, LOCAL -> cluster.preferred.compareAndSet(node, next);
                 }
                 if (cause == null || failure.isAnswerOfNode() || !cause.isAnswerOfNode()) {
                     cause = failure;
@@ -136,12 +120,12 @@ final class Call {
                     Log.warning("%s has failed %d times: %s: %s", request.path(), failures, failure.code, detail);
                 }
                 long now = Time.now();
-                notBefore.put(node, now + failure.retryAfterMs);
-                long soonest = now + Math.min(failure.retryAfterMs, RETRY_AFTER_ELSEWHERE_MAX_MS);
+                notBefore.put(node, now + failure.retryAfterMs());
+                long soonest = now + Math.min(failure.retryAfterMs(), RETRY_AFTER_ELSEWHERE_MAX_MS);
                 node = nextNode(node, soonest);
                 long due = readyAt(node, soonest) + ThreadLocalRandom.current().nextLong(pauseMs / 2, pauseMs);
                 if (failures == attemptsMax || !awaitRetry(due)) {
-                    throw new Unavailable(cause.code, causeDetail, mayBeStored());
+                    throw new Unavailable(cause.code, causeDetail, unknownSince != null);
                 }
                 pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
             }
@@ -150,70 +134,75 @@ final class Call {
 
     private void checkMaySend() {
         if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
-            throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored());
+            String detail = "timed out or interrupted before the request was sent";
+            throw new Unavailable("NO_ANSWER", detail, unknownSince != null);
         }
     }
 
-    private Request prepare(Request request) {
-        return caller.prepare(mayBeStored() ? request.asRepeat(unknownSince.ageMs()) : request);
+    private Request prepare(Request request, Node node) {
+        Request sent = caller.prepare(unknownSince == null ? request : request.asRepeat(unknownSince.ageMs()));
+        // An address that the call has not tried may still have the client's cluster.
+        boolean isGone = notBefore.size() == cluster.nodes.size() && cluster.name.isGoneFrom(node, ofOtherClusters);
+        return isGone ? sent.withHeader("X-NSQ-Cluster-Gone", "true") : sent;
     }
 
-    private <T> T attempt(Node node, Request request, String token, Function<Response, T> read, boolean isRetry)
+    private <T> T attempt(Node node, Request request, String token, Function<Answer, T> read, boolean isRetry)
             throws Failure {
         lastTried = node;
         lastTriedAt = Moment.now();
-        Response response = null;
-        try {
-            long sentAtNs = System.nanoTime();
-            response = cluster.transport().send(node, request, token, deadline);
-            roundTripNs = System.nanoTime() - sentAtNs;
-            T result = interpret(request, response, read);
-            cluster.noteAnswer(request, node, response, isRetry);
-            caller.answered(request);
-            return result;
-        } catch (Failure failure) {
-            if (response != null && failure.blamesAddress()) {
-                cluster.transport().leave(node, response.address());
-            }
-            cluster.noteFailure(node, failure);
-            caller.failed(request, node, failure);
-            throw failure;
-        }
-    }
-
-    private static <T> T interpret(Request request, Response response, Function<Response, T> read) throws Failure {
+        long sentAtNs = System.nanoTime();
+        Response response = cluster.send(node, request, token, deadline);
         if (response.status() != 200 || !response.isFromNode()) {
             throw Failure.ofResponse(request, response);
         }
+        T result;
         try {
-            return read.apply(response);
+            result = read.apply(new Answer(response.body(), node, lastTriedAt, System.nanoTime() - sentAtNs));
         } catch (RuntimeException malformed) {
             throw Failure.ofUnexpected(response);
         }
+        if (isRetry) {
+            cluster.preferred.set(node);
+        }
+        cluster.leaders.noteAnswer(request.topic(), node, response, isRetry);
+        budget.add();
+        caller.answered(request);
+        return result;
+    }
+
+    private void noteFailure(Node node, Request sent, Failure failure) {
+        boolean isFinal = failure.kind == Failure.Kind.REFUSED;
+        if (failure.mayHaveStored) {
+            hasUnknownAttempt = true;
+            // After such a final refusal, no node can tell any more what the call's id has stored.
+            unknownSince = isFinal ? null : unknownSince().orElse(lastTriedAt);
+        }
+        if (!isFinal) {
+            cluster.leaders.noteFailure(node);
+        }
+        if (failure.response != null && !isFinal && failure.kind != Failure.Kind.CLUSTER_WIDE) {
+            cluster.pools.get(node).leave(failure.response.address());
+        }
+        if (failure.response != null && failure.response.isFromOtherCluster()) {
+            ofOtherClusters.add(node);
+        }
+        caller.failed(sent, node, failure);
     }
 
     private void noteDenial(Node node, String deniedToken, Refused denial) {
-        if (cluster.token().renew(deniedToken)) {
+        if (cluster.token.renew(deniedToken)) {
             denying.clear();
             return;
         }
         denying.add(node);
-        if (denying.size() > cluster.nodes().size() / 2 && !caller.outlasts(denial)) {
+        if (denying.size() > cluster.nodes.size() / 2 && !caller.outlasts(denial)) {
             throw denial;
         }
     }
 
     /** The next node in turn, unless its Retry-After ends later than another node's. */
     private Node nextNode(Node failed, long soonest) {
-        Node best = cluster.after(failed);
-        Node candidate = best;
-        while (!candidate.equals(failed)) {
-            candidate = cluster.after(candidate);
-            if (readyAt(candidate, soonest) < readyAt(best, soonest)) {
-                best = candidate;
-            }
-        }
-        return best;
+        return Collections.min(failed.successors(cluster.nodes), Comparator.comparing(one -> readyAt(one, soonest)));
     }
 
     private long readyAt(Node node, long soonest) {

@@ -7,6 +7,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 
@@ -21,7 +22,7 @@ public final class Client implements AutoCloseable {
     private Client(Cluster cluster, Tracing tracing, long timeoutMs) {
         this.cluster = cluster;
         this.tracing = tracing;
-        this.publisher = new Publisher(tracing);
+        this.publisher = new Publisher(tracing, new Resends());
         this.timeoutMs = timeoutMs;
     }
 
@@ -40,9 +41,6 @@ public final class Client implements AutoCloseable {
 
     /** Begins a client for nodes such as {@code https://queue1.example:4152}. */
     public static Builder builder(String... servers) {
-        if (servers.length == 0) {
-            throw new IllegalArgumentException(Builder.NO_SERVERS);
-        }
         return new Builder(String.join(",", servers));
     }
 
@@ -53,7 +51,8 @@ public final class Client implements AutoCloseable {
 
     /** Returns once the message is stored. An interrupt ends the call with {@link Unavailable}, and stays set. */
     public Published publish(String topic, byte[] body, PublishOptions options) throws Refused, Unavailable {
-        return publisher.publish(call(options.timeout), topic, new Outgoing(body, options));
+        var stored = publisher.store(call(options.timeout), topic, List.of(new Outgoing(body, options)), false);
+        return new Published(stored.id(), stored.duplicates().orElse(0) == 1);
     }
 
     /** Returns once the text is stored, in UTF-8. */
@@ -63,7 +62,7 @@ public final class Client implements AutoCloseable {
 
     /** Returns once the text is stored, in UTF-8. */
     public Published publish(String topic, String body, PublishOptions options) throws Refused, Unavailable {
-        return publisher.publish(call(options.timeout), topic, new Outgoing(body, options));
+        return publish(topic, new Outgoing(body, options).body(), options);
     }
 
     /** Stores all messages in their order, or none. */
@@ -74,7 +73,7 @@ public final class Client implements AutoCloseable {
     /** Stores all messages in their order, or none. Each gets the order key and the headers. */
     public PublishedBatch publishBatch(String topic, List<byte[]> bodies, PublishOptions options)
             throws Refused, Unavailable {
-        if (options.delayMs > 0 || options.keys.containsKey("dedup_key")) {
+        if (options.delayMs > 0 || options.parameters.containsKey("dedup_key")) {
             throw new IllegalArgumentException("publishBatch takes no dedup key or delay: use publishMessages");
         }
         List<Outgoing> messages = bodies.stream().map(body -> new Outgoing(body, options)).toList();
@@ -89,7 +88,10 @@ public final class Client implements AutoCloseable {
     /** Stores all messages in their order, or none. The timeout replaces the client's, unless it is null. */
     public PublishedBatch publishMessages(String topic, List<Outgoing> messages, Duration timeout)
             throws Refused, Unavailable {
-        return publisher.publishBatch(call(timeout), topic, messages);
+        if (messages.isEmpty()) {
+            return new PublishedBatch(OptionalInt.of(0));
+        }
+        return new PublishedBatch(publisher.store(call(timeout), topic, messages, true).duplicates());
     }
 
     /** Makes a worker, which {@link Worker#run} or {@link Worker#start} starts. */
@@ -100,7 +102,7 @@ public final class Client implements AutoCloseable {
     /** Closes the idle connections. It stops no worker. */
     @Override
     public void close() {
-        cluster.transport().closeIdle();
+        cluster.pools.values().forEach(pool -> pool.closeIdle(address -> true));
     }
 
     private Call call(Duration timeout) {
@@ -111,7 +113,6 @@ public final class Client implements AutoCloseable {
     /** The settings of a client. */
     public static final class Builder {
         private static final String SERVERS_OF_UP = "127.0.0.1:4151,127.0.0.1:4251,127.0.0.1:4351";
-        private static final String NO_SERVERS = "servers must name at least one node";
 
         private final String servers;
         private Token token = Token.NONE;
@@ -208,10 +209,9 @@ public final class Client implements AutoCloseable {
             SSLContext tls = usesFiles ? PemFiles.context(caFile, certFile, keyFile) : sslContext;
             List<Node> nodes = entries(servers).stream().map(url -> Node.parse(url, tls, token)).distinct().toList();
             if (nodes.isEmpty()) {
-                throw new IllegalArgumentException(NO_SERVERS);
+                throw new IllegalArgumentException("servers must name at least one node");
             }
-            Optional<Leaders> leaders = prefersLeader ? Optional.of(new Leaders(nodes)) : Optional.empty();
-            return new Client(new Cluster(nodes, leaders, token), tracing, timeoutMs);
+            return new Client(new Cluster(nodes, prefersLeader, token), tracing, timeoutMs);
         }
     }
 }

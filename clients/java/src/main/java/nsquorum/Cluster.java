@@ -1,32 +1,41 @@
 package nsquorum;
 
 import java.util.List;
-import java.util.Optional;
+import java.util.Map;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.Collectors;
 
-/** The nodes, and the one at which calls begin. Only a client that prefers leaders has {@code leaders}. */
-record Cluster(
-        List<Node> nodes,
-        AtomicReference<Node> preferred,
-        Optional<Leaders> leaders,
-        Token token,
-        Transport transport) {
+/** The nodes, and what all calls of a client know about them. */
+final class Cluster {
     private static final long PROBE_MAX_MS = 1000;
 
-    Cluster(List<Node> nodes, Optional<Leaders> leaders, Token token) {
-        this(nodes, new AtomicReference<>(nodes.get(0)), leaders, token, new Transport());
+    final List<Node> nodes;
+    // Where a call begins if its topic has no node of its own.
+    final AtomicReference<Node> preferred;
+    final Leaders leaders;
+    final ClusterName name = new ClusterName();
+    final Token token;
+    final Map<Node, Pool> pools;
+
+    Cluster(List<Node> nodes, boolean prefersLeader, Token token) {
+        this.nodes = nodes;
+        this.preferred = new AtomicReference<>(nodes.get(0));
+        this.leaders = new Leaders(nodes, prefersLeader);
+        this.token = token;
+        var watchdog = new Watchdog();
+        this.pools = nodes.stream().collect(Collectors.toMap(node -> node, node -> new Pool(node, watchdog)));
+    }
+
+    Response send(Node node, Request request, String tokenValue, long deadline) throws Failure {
+        Request sent = name.label(request);
+        Response response = pools.get(node).send(sent, tokenValue, deadline);
+        name.noteAnswer(sent, node, response);
+        return response;
     }
 
     /** Moves the topic only to an address that answers a ping. Unlike a publish, a ping is safe to abandon. */
-    void seekLeader(Request request, long deadline) {
-        if (leaders.isEmpty() || request.topic().isEmpty()) {
-            return;
-        }
-        String topic = request.topic().get();
-        Optional<Node> next = leaders.get().beginProbe(topic);
-        if (next.isPresent()) {
-            leaders.get().endProbe(topic, next.get(), answersPing(next.get(), deadline));
-        }
+    void seekLeader(String topic, long deadline) {
+        leaders.beginProbe(topic).ifPresent(next -> leaders.endProbe(topic, next, answersPing(next, deadline)));
     }
 
     private boolean answersPing(Node node, long deadline) {
@@ -34,34 +43,9 @@ record Cluster(
         // A probe leaves most of the call's time to the request itself.
         long limitMs = Math.min(PROBE_MAX_MS, (deadline - now) / 4);
         try {
-            return transport.send(node, Request.PING.seekingLeader(), token.value(), now + limitMs).status() == 200;
+            return send(node, Request.PING.seekingLeader(), token.value(), now + limitMs).status() == 200;
         } catch (Failure noAnswer) {
             return false;
         }
-    }
-
-    Node firstFor(Request request) {
-        return leaders.flatMap(known -> request.topic().flatMap(known::nodeOf)).orElseGet(preferred::get);
-    }
-
-    void noteAnswer(Request request, Node node, Response response, boolean isRetry) {
-        if (leaders.isPresent() && request.topic().isPresent()) {
-            leaders.get().noteAnswer(request.topic().get(), node, response, isRetry);
-        }
-    }
-
-    void noteFailure(Node node, Failure failure) {
-        if (leaders.isPresent() && failure.kind != Failure.Kind.REFUSED) {
-            leaders.get().noteFailure(node);
-        }
-    }
-
-    /** Tells the searches to avoid a forwarding node. */
-    void skip(Node node) {
-        leaders.ifPresent(known -> known.noteFailure(node));
-    }
-
-    Node after(Node node) {
-        return nodes.get((nodes.indexOf(node) + 1) % nodes.size());
     }
 }

@@ -7,9 +7,8 @@ import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.net.SocketTimeoutException;
 import java.nio.charset.StandardCharsets;
-import java.util.HashMap;
-import java.util.Locale;
 import java.util.Map;
+import java.util.TreeMap;
 import javax.net.ssl.SSLParameters;
 import javax.net.ssl.SSLSocket;
 import org.apache.hc.core5.http.ClassicHttpRequest;
@@ -37,9 +36,9 @@ final class Connection {
     /** A request ends at its deadline, or when no byte has moved for so long. */
     record Limits(long deadline, int silenceMaxMs) {}
 
+    final InetAddress address;
     private final Socket socket = new Socket();
     private final HttpConnection http = new HttpConnection(HEAD_LIMITS);
-    private final InetAddress address;
     private Limits limits;
     private Thread user = Thread.currentThread();
     // The watchdog closes the connection at this time.
@@ -51,10 +50,6 @@ final class Connection {
         this.address = address;
         this.limits = limits;
         this.closeAt = limits.deadline();
-    }
-
-    InetAddress address() {
-        return address;
     }
 
     void connect(Node node, long timeoutMs) throws IOException {
@@ -137,9 +132,9 @@ final class Connection {
         }
         http.receiveResponseEntity(response);
         byte[] body = EntityUtils.toByteArray(response.getEntity(), RESPONSE_BYTES_MAX);
-        Map<String, String> headers = new HashMap<>();
+        Map<String, String> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
         for (Header header : response.getHeaders()) {
-            headers.put(header.getName().toLowerCase(Locale.ROOT), header.getValue());
+            headers.put(header.getName(), header.getValue());
         }
         // After an error, the server may not have read the whole request.
         boolean keepsConnection =

@@ -7,9 +7,9 @@ import java.util.Optional;
 
 /** What a worker learns from the attempts of its requests: its health, and the polls that got no answer. */
 final class Contact implements Caller {
+    final UnansweredPolls unanswered = new UnansweredPolls();
     private final WorkerSettings settings;
     private final int nodeCount;
-    private final UnansweredPolls unanswered = new UnansweredPolls();
     // Each node's latest failure since any node has answered.
     private final Map<Node, Failure.Kind> failures = new HashMap<>();
     private Health.State state = Health.State.STARTING;
@@ -23,10 +23,6 @@ final class Contact implements Caller {
 
     synchronized Health health() {
         return new Health(state, Optional.ofNullable(lastError));
-    }
-
-    boolean hasUnansweredPolls() {
-        return !unanswered.isEmpty();
     }
 
     @Override
@@ -44,8 +40,7 @@ final class Contact implements Caller {
 
     @Override
     public synchronized void failed(Request sent, Node node, Failure failure) {
-        boolean isUnknown = failure.kind == Failure.Kind.UNKNOWN;
-        if (isUnknown) {
+        if (failure.mayHaveStored) {
             unanswered.noteUnanswered(sent);
         }
         if (failure.kind == Failure.Kind.REFUSED) {
@@ -53,7 +48,7 @@ final class Contact implements Caller {
         }
         failures.put(node, failure.kind);
         if (failure.kind != Failure.Kind.DENIED) {
-            lastError = new Unavailable(failure.code, failure.detail(node, sent), isUnknown);
+            lastError = new Unavailable(failure.code, failure.detail(node, sent), failure.mayHaveStored);
             boolean isDenied = Collections.frequency(failures.values(), Failure.Kind.DENIED) > nodeCount / 2;
             if (failures.size() == nodeCount && !isDenied) {
                 state = Health.State.UNREACHABLE;

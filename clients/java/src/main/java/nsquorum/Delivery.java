@@ -1,7 +1,5 @@
 package nsquorum;
 
-import com.google.gson.JsonElement;
-import com.google.gson.JsonObject;
 import java.time.Instant;
 import java.util.Base64;
 import java.util.Collections;
@@ -32,28 +30,27 @@ record Delivery(
         AtomicBoolean lossSeen)
         implements Message {
 
-    static Delivery read(JsonObject item, Node node, Moment leasedAt, long leaseMs) {
-        byte[] body = Base64.getDecoder().decode(item.get("body").getAsString());
+    static Delivery read(Json item, Node node, Moment leasedAt, long leaseMs) {
+        byte[] body = Base64.getDecoder().decode(item.text("body"));
         var checksum = new CRC32C();
         checksum.update(body);
         Map<String, String> headers = new TreeMap<>(Comparator.nullsFirst(String.CASE_INSENSITIVE_ORDER));
-        if (item.has("headers")) {
-            for (var header : item.getAsJsonObject("headers").entrySet()) {
-                headers.put(header.getKey(), header.getValue().getAsString());
-            }
+        if (item.object().has("headers")) {
+            var given = new Json(item.object().getAsJsonObject("headers"));
+            given.object().keySet().forEach(name -> headers.put(name, given.text(name)));
         }
         return new Delivery(
                 body,
                 checksum.getValue(),
-                item.get("id").getAsString(),
-                Instant.parse(item.get("timestamp").getAsString()),
-                item.get("attempts").getAsInt(),
-                new AtomicBoolean(item.has("last_attempt") && item.get("last_attempt").getAsBoolean()),
+                item.text("id"),
+                Instant.parse(item.text("timestamp")),
+                item.count("attempts"),
+                new AtomicBoolean(item.isTrue("last_attempt")),
                 Collections.unmodifiableMap(headers),
-                Optional.ofNullable(item.get("dedup_key")).map(JsonElement::getAsString),
-                Optional.ofNullable(item.get("order_key")).map(JsonElement::getAsString),
+                item.optionalText("dedup_key"),
+                item.optionalText("order_key"),
                 node,
-                new AtomicReference<>(new Lease(item.get("receipt").getAsString(), leasedAt, leaseMs)),
+                new AtomicReference<>(new Lease(item.text("receipt"), leasedAt, leaseMs)),
                 new AtomicBoolean());
     }
 

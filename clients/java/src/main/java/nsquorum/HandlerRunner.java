@@ -5,8 +5,13 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeoutException;
 
 /** Runs a worker's handler in a span, and turns the way it ends into a settlement. */
-record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) {
+record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler, Pace pace) {
     Settlement run(Job job) {
+        // After a freeze, another worker may have the message, or the next one of its key.
+        if (job.lease().mayBeLost()) {
+            return job.returnUnbegun();
+        }
+        long beganAt = System.nanoTime();
         try {
             runInSpan(job);
             return new Settlement(job, Settlement.Action.FINISH, null);
@@ -18,8 +23,10 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) 
             if (unwrapped(error) instanceof Later later) {
                 return new Settlement(job, Settlement.Action.LATER, later);
             }
-            Log.error(error, "the handler failed on message %s of %s", job.delivery().id(), settings.topic());
+            Log.error(error, "the handler failed on message %s of %s", job.delivery.id(), settings.topic());
             return new Settlement(job, Settlement.Action.RETRY, error);
+        } finally {
+            pace.noteHandler(System.nanoTime() - beganAt);
         }
     }
 
@@ -30,9 +37,9 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) 
     }
 
     private void runInSpan(Job job) throws Exception {
-        Tracing.Active span = tracing.processing(settings.topic(), settings.channel(), job.delivery());
+        Tracing.Active span = tracing.processing(settings.topic(), settings.channel(), job.delivery);
         try {
-            span.server(job.delivery().node());
+            span.server(job.delivery.node());
             runHandler(job);
         } catch (Throwable error) {
             span.fail(error, error.getClass().getName());
@@ -45,7 +52,7 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) 
     private void runHandler(Job job) throws Exception {
         job.begin();
         try {
-            handler.handle(job.delivery());
+            handler.handle(job.delivery);
         } finally {
             job.end();
             // An interrupt that the handler has left must not reach a logger or an exporter of spans.
@@ -58,7 +65,7 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) 
         if (job.isOverdue()) {
             throw new TimeoutException("the handler ran longer than " + settings.handlerTimeoutMs() + " ms");
         }
-        if (job.delivery().lossSeen().get()) {
+        if (job.delivery.lossSeen().get()) {
             throw new IllegalStateException("the handler returned after it had seen that its lease was lost");
         }
     }

@@ -1,12 +1,14 @@
 package nsquorum;
 
+import java.util.Arrays;
+
 /** A message that has one of a worker's places, from its arrival until it is settled. */
 final class Job {
     static final String CANCELLED_BY_CLOSE = "the handler was cancelled when its worker was closed";
     // After this time, a handler without a timeout counts as hung, although its lease may last for hours.
     private static final long HUNG_AFTER_MS = 15 * 60_000;
 
-    private final Delivery delivery;
+    final Delivery delivery;
     private final long arrivedAt = Time.now();
     private Thread thread;
     private long beganAt;
@@ -17,10 +19,6 @@ final class Job {
 
     Job(Delivery delivery) {
         this.delivery = delivery;
-    }
-
-    Delivery delivery() {
-        return delivery;
     }
 
     Lease lease() {
@@ -41,6 +39,11 @@ final class Job {
     synchronized void end() {
         thread = null;
         hasEnded = true;
+    }
+
+    Settlement returnUnbegun() {
+        end();
+        return new Settlement(this, Settlement.Action.RETURN, null);
     }
 
     /** Takes over the lease of a repeated delivery, and returns whether this job's handler serves for both. */
@@ -109,14 +112,10 @@ final class Job {
 
     /** Whether the handler has called {@code System.exit}. */
     synchronized boolean isExiting() {
-        if (thread == null) {
-            return false;
-        }
-        for (StackTraceElement frame : thread.getStackTrace()) {
-            if (frame.getClassName().equals("java.lang.Runtime") && frame.getMethodName().equals("exit")) {
-                return true;
-            }
-        }
-        return false;
+        return thread != null && Arrays.stream(thread.getStackTrace()).anyMatch(Job::isExit);
+    }
+
+    private static boolean isExit(StackTraceElement frame) {
+        return frame.getClassName().equals("java.lang.Runtime") && frame.getMethodName().equals("exit");
     }
 }

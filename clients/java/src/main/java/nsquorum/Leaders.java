@@ -1,12 +1,12 @@
 package nsquorum;
 
-import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.stream.Stream;
 
 /** Moves each topic from address to address, until one answers without X-NSQ-Not-Leader. */
 final class Leaders {
@@ -30,11 +30,14 @@ final class Leaders {
     }
 
     private final List<Node> nodes;
+    private final boolean isOn;
     private final Map<String, Search> searches = new HashMap<>();
     private final Map<Node, Long> skippedUntil = new HashMap<>();
 
-    Leaders(List<Node> nodes) {
+    /** Unless {@code isOn}, no search begins, so no topic has a node. */
+    Leaders(List<Node> nodes, boolean isOn) {
         this.nodes = nodes;
+        this.isOn = isOn;
     }
 
     synchronized Optional<Node> nodeOf(String topic) {
@@ -42,7 +45,13 @@ final class Leaders {
     }
 
     synchronized void noteAnswer(String topic, Node node, Response response, boolean isRetry) {
-        Search search = searchOf(topic, node);
+        if (!isOn) {
+            return;
+        }
+        if (searches.size() >= TOPICS_MAX && !searches.containsKey(topic)) {
+            searches.clear();
+        }
+        Search search = searches.computeIfAbsent(topic, unused -> new Search(node));
         if (isRetry) {
             search.node = node;
         }
@@ -50,7 +59,7 @@ final class Leaders {
         if (!search.node.equals(node)) {
             return;
         }
-        if (!response.isLedElsewhere()) {
+        if (!"true".equals(response.headers().get("X-NSQ-Not-Leader"))) {
             search.notLeaders.clear();
         } else if (Time.now() >= search.pausedUntil) {
             search.notLeaders.add(node);
@@ -63,8 +72,7 @@ final class Leaders {
         if (search == null || search.isProbing || !search.notLeaders.contains(search.node)) {
             return Optional.empty();
         }
-        Optional<Node> next =
-                usableAfter(search.node).stream().filter(node -> !search.notLeaders.contains(node)).findFirst();
+        Optional<Node> next = usableAfter(search.node).filter(node -> !search.notLeaders.contains(node)).findFirst();
         if (next.isEmpty()) {
             search.notLeaders.clear();
             search.pausedUntil = Time.now() + SEARCH_PAUSE_MS;
@@ -90,34 +98,16 @@ final class Leaders {
     /** All topics leave the address, so that they do not each wait for a hanging node. */
     synchronized void noteFailure(Node node) {
         skippedUntil.put(node, Time.now() + SKIP_FAILED_MS);
-        List<Node> usable = usableAfter(node);
-        List<Node> others = usable.isEmpty() ? after(node) : usable;
+        Node next = usableAfter(node).findFirst().orElse(node.successors(nodes).get(0));
         for (Search search : searches.values()) {
-            if (!others.isEmpty() && search.node.equals(node)) {
-                search.node = others.get(0);
+            if (search.node.equals(node)) {
+                search.node = next;
             }
         }
     }
 
-    private Search searchOf(String topic, Node node) {
-        if (!searches.containsKey(topic)) {
-            if (searches.size() >= TOPICS_MAX) {
-                searches.clear();
-            }
-            searches.put(topic, new Search(node));
-        }
-        return searches.get(topic);
-    }
-
-    private List<Node> after(Node node) {
-        int index = nodes.indexOf(node);
-        List<Node> others = new ArrayList<>(nodes.subList(index + 1, nodes.size()));
-        others.addAll(nodes.subList(0, index));
-        return others;
-    }
-
-    private List<Node> usableAfter(Node node) {
+    private Stream<Node> usableAfter(Node node) {
         long now = Time.now();
-        return after(node).stream().filter(other -> now >= skippedUntil.getOrDefault(other, now)).toList();
+        return node.successors(nodes).stream().filter(other -> now >= skippedUntil.getOrDefault(other, now));
     }
 }

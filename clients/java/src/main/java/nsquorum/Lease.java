@@ -1,5 +1,7 @@
 package nsquorum;
 
+import com.google.gson.JsonObject;
+
 /** A worker's right to one delivery of a message. */
 final class Lease {
     private static final int EXTENSIONS_PER_LEASE = 3;
@@ -8,15 +10,14 @@ final class Lease {
     private final long lengthMs;
     private Moment grantedAt;
     private long grantedMs;
-    private long extendAt;
-    private boolean isEndFinal;
+    private Moment askedAt;
 
     Lease(String receipt, Moment beganAt, long lengthMs) {
         this.receipt = receipt;
         this.lengthMs = lengthMs;
         this.grantedAt = beganAt;
         this.grantedMs = lengthMs;
-        this.extendAt = beganAt.monotonicMs() + periodMs(lengthMs);
+        this.askedAt = beganAt;
     }
 
     /** The time between two extensions. */
@@ -24,27 +25,30 @@ final class Lease {
         return lengthMs / EXTENSIONS_PER_LEASE;
     }
 
-    String receipt() {
-        return receipt;
+    /** An item for {@code /settle}. */
+    JsonObject item(String action) {
+        var item = new JsonObject();
+        item.addProperty("receipt", receipt);
+        item.addProperty("action", action);
+        return item;
     }
 
     synchronized boolean isExtensionDue() {
-        return Time.now() >= extendAt;
+        return grantedMs > 0 && askedAt.ageMs() >= periodMs(lengthMs);
     }
 
     /** An extension that gets no answer is due again, even after the lease's end: a new leader may hold the lease. */
-    synchronized void noteAsked(long askedAt) {
-        extendAt = askedAt + periodMs(lengthMs);
+    synchronized JsonObject askForExtension() {
+        askedAt = Moment.now();
+        JsonObject item = item("extend");
+        item.addProperty("lease", lengthMs + "ms");
+        return item;
     }
 
     /** A node grants 0 for a lost lease, and less than the length at its limit for leases. */
-    synchronized void noteGranted(Moment askedAt, long grantedMs) {
+    synchronized void noteGranted(long grantedMs) {
         this.grantedAt = askedAt;
         this.grantedMs = grantedMs;
-        isEndFinal = grantedMs < lengthMs;
-        if (grantedMs == 0) {
-            extendAt = Time.NEVER;
-        }
     }
 
     /** True also while no node answers, although a later extension may still succeed. */
@@ -52,7 +56,8 @@ final class Lease {
         return grantedAt.ageMs() >= grantedMs;
     }
 
+    /** A node that has granted less than the length will grant no more. */
     synchronized boolean isLost() {
-        return isEndFinal && mayBeLost();
+        return grantedMs < lengthMs && mayBeLost();
     }
 }

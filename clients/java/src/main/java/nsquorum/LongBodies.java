@@ -2,7 +2,6 @@ package nsquorum;
 
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
-import com.google.gson.JsonParser;
 import java.util.ArrayList;
 import java.util.List;
 
@@ -15,7 +14,7 @@ final class LongBodies {
     private LongBodies() {}
 
     /** Parses an answer of {@code /receive}. Meanwhile a number stands for each long body that has no escapes. */
-    static JsonObject parse(String text) {
+    static Json parse(String text) {
         List<String> bodies = new ArrayList<>();
         var rest = new StringBuilder();
         int copied = 0;
@@ -30,8 +29,8 @@ final class LongBodies {
                 copied = end + 1;
             }
         }
-        JsonObject answer = JsonParser.parseString(rest + text.substring(copied)).getAsJsonObject();
-        for (JsonElement element : answer.getAsJsonArray("messages")) {
+        Json answer = Json.parse(rest + text.substring(copied));
+        for (JsonElement element : answer.object().getAsJsonArray("messages")) {
             JsonObject message = element.getAsJsonObject();
             if (message.getAsJsonPrimitive("body").isNumber()) {
                 message.addProperty("body", bodies.get(message.get("body").getAsInt()));

@@ -1,5 +1,8 @@
 package nsquorum;
 
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.regex.Matcher;
@@ -44,6 +47,13 @@ record Node(String host, int port, SSLSocketFactory tls) {
             sockets = tls == null ? (SSLSocketFactory) SSLSocketFactory.getDefault() : tls.getSocketFactory();
         }
         return new Node(url.group("host"), port, sockets);
+    }
+
+    /** All nodes in the order in which they are tried after this one, which comes last. */
+    List<Node> successors(List<Node> nodes) {
+        List<Node> inTurn = new ArrayList<>(nodes);
+        Collections.rotate(inTurn, -(nodes.indexOf(this) + 1));
+        return inTurn;
     }
 
     String authority() {

@@ -82,7 +82,8 @@ final class OpenTelemetryTracing extends Tracing {
         @Override
         public Map<String, String> headers() {
             Map<String, String> headers = new HashMap<>();
-            PROPAGATOR.inject(Context.root().with(span), headers, Map::put);
+            Context context = Context.root().with(span);
+            PROPAGATOR.inject(context, headers, (all, name, value) -> all.put("X-NSQ-" + name, value));
             return headers;
         }
 

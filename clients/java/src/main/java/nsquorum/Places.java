@@ -10,12 +10,19 @@ import java.util.Queue;
 import java.util.Set;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 
 /**
  * A worker's places: its concurrency, and what its pace lets it fetch ahead. Each is free, reserved for the answer to a
  * poll, or has a job. A job waits, runs, and keeps its place until it is settled, which bounds the worker's queues.
  */
 final class Places {
+    /**
+     * A request for {@code count} messages, of which {@code reservedCount} have a reserved place. It {@code isAhead}
+     * if no handler is free for its first message.
+     */
+    record Poll(int count, int reservedCount, boolean isAhead) {}
+
     // How often a waiting poller looks whether the worker stops.
     private static final long CHECK_MS = 100;
     // After this time, a message that has not begun is better off with another worker.
@@ -30,6 +37,8 @@ final class Places {
     // Has jobs only while all handlers run.
     private final Queue<Job> waiting = new ArrayDeque<>();
     private int reserved;
+    // How many messages the open polls have asked for.
+    private int asked;
 
     /** {@code returns} gets the jobs that go back untried, and must not block. */
     Places(int concurrency, Pace pace, BooleanSupplier isStopping, Consumer<Settlement> returns) {
@@ -39,51 +48,53 @@ final class Places {
         this.returns = returns;
     }
 
-    /** Waits for free places, reserves them, and returns their number. Returns 0 once the worker stops. */
-    synchronized int awaitAndReserve() throws InterruptedException {
+    /** Waits for free places, and reserves them. Returns null once the worker stops. */
+    synchronized Poll awaitAndReserve() throws InterruptedException {
         while (!isStopping.getAsBoolean()) {
-            int count = reserve(0);
-            if (count > 0) {
-                return count;
+            Poll poll = reserve(0);
+            if (poll != null) {
+                return poll;
             }
             wait(CHECK_MS);
         }
-        return 0;
+        return null;
     }
 
     /**
-     * Returns how many messages a request may ask for that settles so many jobs. They take the places of these jobs
-     * first, and the further places are reserved.
+     * Returns what a request may ask for that settles so many jobs, or null. Its messages take the places of these
+     * jobs first, and the further places are reserved.
      */
-    synchronized int reserve(int settledCount) {
+    synchronized Poll reserve(int settledCount) {
         long room = concurrency + pace.ahead() - jobs.size() - reserved + settledCount;
-        int count = (int) Math.max(0, Math.min(Channel.ITEMS_MAX, room));
-        reserved += Math.max(0, count - settledCount);
-        return count;
+        if (room <= 0) {
+            return null;
+        }
+        int count = (int) Math.min(Channel.ITEMS_MAX, room);
+        boolean isAhead = running.size() + waiting.size() + asked >= concurrency;
+        var poll = new Poll(count, Math.max(0, count - settledCount), isAhead);
+        reserved += poll.reservedCount;
+        asked += count;
+        return poll;
     }
 
     /**
      * Frees the places of a request, which are reserved or have settled jobs, and gives them to its deliveries.
      * Returns the jobs that begin at once.
      */
-    synchronized List<Job> refill(int reservedCount, List<Settlement> settled, List<Delivery> deliveries) {
-        reserved -= reservedCount;
+    synchronized List<Job> refill(Poll poll, List<Settlement> settled, List<Delivery> deliveries) {
+        reserved -= poll.reservedCount;
+        asked -= poll.count;
         release(settled);
-        List<Job> beginning = new ArrayList<>();
         for (Delivery delivery : deliveries) {
-            if (isAdopted(delivery)) {
-                continue;
-            }
-            var job = new Job(delivery);
-            jobs.add(job);
-            if (isStopping.getAsBoolean()) {
-                returnUnbegun(job);
-            } else if (running.size() < concurrency) {
-                running.add(job);
-                beginning.add(job);
-            } else {
+            if (jobs.stream().noneMatch(job -> job.delivery.isSameMessage(delivery) && job.adopt(delivery))) {
+                var job = new Job(delivery);
+                jobs.add(job);
                 waiting.add(job);
             }
+        }
+        List<Job> beginning = new ArrayList<>();
+        for (Job job = beginNext(); job != null; job = beginNext()) {
+            beginning.add(job);
         }
         return beginning;
     }
@@ -91,42 +102,26 @@ final class Places {
     /** A job's handler has returned. Returns the job that begins instead, or null. */
     synchronized Job next(Job handled) {
         running.remove(handled);
-        for (Job job = waiting.poll(); job != null; job = waiting.poll()) {
-            if (!isStopping.getAsBoolean()) {
-                running.add(job);
-                return job;
-            }
-            returnUnbegun(job);
-        }
-        return null;
+        return beginNext();
     }
 
-    /** Gives back a job whose handler must not begin. Returns the job that begins instead, or null. */
-    synchronized Job skip(Job unbegun) {
-        returnUnbegun(unbegun);
-        return next(unbegun);
+    private Job beginNext() {
+        if (isStopping.getAsBoolean()) {
+            returnStale();
+        }
+        if (running.size() == concurrency || waiting.isEmpty()) {
+            return null;
+        }
+        running.add(waiting.peek());
+        return waiting.remove();
     }
 
     /** Gives back the jobs that have waited too long, or all waiting ones once the worker stops. */
     synchronized void returnStale() {
         while (!waiting.isEmpty() && (isStopping.getAsBoolean() || waiting.peek().ageMs() >= WAIT_MAX_MS)) {
             pace.noteStall();
-            returnUnbegun(waiting.remove());
+            returns.accept(waiting.remove().returnUnbegun());
         }
-    }
-
-    private void returnUnbegun(Job job) {
-        job.end();
-        returns.accept(new Settlement(job, Settlement.Action.RETURN, null));
-    }
-
-    private boolean isAdopted(Delivery delivery) {
-        for (Job job : jobs) {
-            if (job.delivery().isSameMessage(delivery) && job.adopt(delivery)) {
-                return true;
-            }
-        }
-        return false;
     }
 
     /** Interrupts the running handlers. Their messages must wait for the delay, because the handlers may go on. */
@@ -135,7 +130,7 @@ final class Places {
         for (Job job : running) {
             if (job.giveBack()) {
                 // A job of its own, so that the worker ends only after both this settlement and the handler.
-                var givenBack = new Job(job.delivery());
+                var givenBack = new Job(job.delivery);
                 givenBack.end();
                 jobs.add(givenBack);
                 var later = new Later(delay, Job.CANCELLED_BY_CLOSE);
@@ -164,23 +159,14 @@ final class Places {
         return List.copyOf(running);
     }
 
-    synchronized boolean seemAllHung(long timeoutMs) {
-        return running.size() == concurrency && running.stream().allMatch(job -> job.seemsHung(timeoutMs));
+    /** Whether such handlers keep the worker from working. */
+    synchronized boolean areAllTakenBy(Predicate<Job> kind) {
+        return running.size() == concurrency && running.stream().allMatch(kind);
     }
 
-    /** Whether overdue handlers have kept the worker for so long from working, or from stopping. */
-    synchronized boolean areAllOverdueFor(long durationMs) {
-        boolean isLastOfStop = isStopping.getAsBoolean() && hasOnlyRunning();
-        return (running.size() == concurrency || isLastOfStop)
-                && running.stream().allMatch(job -> job.isOverdueFor(durationMs));
-    }
-
-    /** Whether only handlers are left that have called {@code System.exit}. */
-    synchronized boolean areAllExiting() {
-        return hasOnlyRunning() && running.stream().allMatch(Job::isExiting);
-    }
-
-    private boolean hasOnlyRunning() {
-        return reserved == 0 && !running.isEmpty() && jobs.size() == running.size();
+    /** Whether only such handlers keep a stopping worker from ending. */
+    synchronized boolean isStopHeldBy(Predicate<Job> kind) {
+        boolean hasOnlyRunning = reserved == 0 && !running.isEmpty() && jobs.size() == running.size();
+        return isStopping.getAsBoolean() && hasOnlyRunning && running.stream().allMatch(kind);
     }
 }

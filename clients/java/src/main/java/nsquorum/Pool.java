@@ -8,11 +8,18 @@ import java.util.Collections;
 import java.util.Deque;
 import java.util.List;
 import java.util.concurrent.LinkedBlockingDeque;
+import java.util.function.Predicate;
 import javax.net.ssl.SSLException;
+import org.apache.hc.core5.http.ClassicHttpRequest;
+import org.apache.hc.core5.http.HttpException;
 
-/** The connections to one server's name, which may have several addresses. */
+/** Sends single requests over the connections to one server's name, which may have several addresses. */
 final class Pool {
     private static final int IDLE_MAX = 256;
+    // Above the nodes' --publish-timeout of 5 s: a node cannot drop the publish of a client that has left.
+    private static final long SILENCE_MAX_MS = 6000;
+    // A large request gets more time, because its bytes still travel after the system has taken them.
+    private static final long UPLOAD_BYTES_PER_MS = 1 << 10;
 
     private final Node node;
     private final Watchdog watchdog;
@@ -24,7 +31,48 @@ final class Pool {
         this.watchdog = watchdog;
     }
 
-    Connection take(Connection.Limits limits) throws IOException {
+    /** {@code token} may be null. */
+    Response send(Request request, String token, long deadline) throws Failure {
+        ClassicHttpRequest head = request.head(node, token);
+        long silenceMaxMs = request.waitMs() + SILENCE_MAX_MS + request.body().length / UPLOAD_BYTES_PER_MS;
+        Connection connection;
+        try {
+            connection = take(new Connection.Limits(deadline, Math.toIntExact(silenceMaxMs)));
+        } catch (IOException | IllegalArgumentException error) {
+            throw Failure.ofSilence(error, false);
+        }
+        boolean isKept = false;
+        try {
+            Response response = connection.exchange(head, request.body());
+            connection.rest();
+            isKept = response.keepsConnection() && idle.offerFirst(connection);
+            return response;
+        } catch (IOException | HttpException | IllegalArgumentException error) {
+            leave(connection.address);
+            boolean hasTimedOut = connection.hasTimedOut(error);
+            throw Failure.ofSilence(hasTimedOut ? new SocketTimeoutException("timed out") : error, true);
+        } finally {
+            if (!isKept) {
+                connection.close();
+            }
+        }
+    }
+
+    /** Drops the idle connections of a failed address. New connections begin at the name's next address. */
+    void leave(InetAddress failed) {
+        lastFailed = failed;
+        closeIdle(failed::equals);
+    }
+
+    void closeIdle(Predicate<InetAddress> isChosen) {
+        for (Connection connection : idle) {
+            if (isChosen.test(connection.address) && idle.remove(connection)) {
+                connection.close();
+            }
+        }
+    }
+
+    private Connection take(Connection.Limits limits) throws IOException {
         for (Connection connection = idle.poll(); connection != null; connection = idle.poll()) {
             if (connection.resume(limits)) {
                 return connection;
@@ -32,28 +80,6 @@ final class Pool {
             connection.close();
         }
         return connect(limits);
-    }
-
-    /** Returns whether there was room. */
-    boolean keep(Connection connection) {
-        connection.rest();
-        return idle.offerFirst(connection);
-    }
-
-    /** Drops the idle connections of a failed address. New connections begin at the name's next address. */
-    void leave(InetAddress failed) {
-        lastFailed = failed;
-        for (Connection connection : idle) {
-            if (connection.address().equals(failed) && idle.remove(connection)) {
-                connection.close();
-            }
-        }
-    }
-
-    void closeIdle() {
-        for (Connection connection = idle.poll(); connection != null; connection = idle.poll()) {
-            connection.close();
-        }
     }
 
     private Connection connect(Connection.Limits limits) throws IOException {
@@ -68,15 +94,12 @@ final class Pool {
                 return connection;
             } catch (IOException error) {
                 connection.close();
-                leave(connection.address());
+                leave(connection.address);
                 boolean isInterrupted = Thread.currentThread().isInterrupted();
                 boolean isLast = tried == addresses.size() - 1 || Time.now() >= connectBy || isInterrupted;
-                if (connection.hasTimedOut(error)) {
-                    if (isLast) {
-                        throw new SocketTimeoutException("timed out");
-                    }
-                } else if (isLast || error instanceof SSLException) {
-                    throw error;
+                IOException cause = connection.hasTimedOut(error) ? new SocketTimeoutException("timed out") : error;
+                if (isLast || cause instanceof SSLException) {
+                    throw cause;
                 }
             }
         }

@@ -1,14 +1,14 @@
 package nsquorum;
 
 import java.time.Duration;
-import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
+import java.util.TreeMap;
 
 /** What a publish takes beside its body. Each method changes this object, so do not call them while it is in use. */
 public final class PublishOptions {
-    final Map<String, String> keys = new HashMap<>();
-    final Map<String, String> headers = new HashMap<>();
+    // The keys and headers, as a node takes them. Sorted, so that a resend has the same bytes.
+    final Map<String, String> parameters = new TreeMap<>();
     long delayMs;
     Duration timeout;
 
@@ -17,13 +17,13 @@ public final class PublishOptions {
 
     /** For a topic with {@code dedup_key=given}. {@link Client#publishBatch} takes none. */
     public PublishOptions dedupKey(String key) {
-        keys.put("dedup_key", Objects.requireNonNull(key, "dedupKey"));
+        parameters.put("dedup_key", Objects.requireNonNull(key, "dedupKey"));
         return this;
     }
 
     /** For a topic with {@code order_key=given}. */
     public PublishOptions orderKey(String key) {
-        keys.put("order_key", Objects.requireNonNull(key, "orderKey"));
+        parameters.put("order_key", Objects.requireNonNull(key, "orderKey"));
         return this;
     }
 
@@ -35,7 +35,8 @@ public final class PublishOptions {
 
     /** Adds a header. Each name can be given once. */
     public PublishOptions header(String name, String value) {
-        if (headers.putIfAbsent(Objects.requireNonNull(name, "name"), Objects.requireNonNull(value, name)) != null) {
+        String parameter = "header." + Objects.requireNonNull(name, "name");
+        if (parameters.putIfAbsent(parameter, Objects.requireNonNull(value, name)) != null) {
             throw new IllegalArgumentException("the header " + name + " is given twice");
         }
         return this;

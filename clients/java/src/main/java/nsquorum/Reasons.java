@@ -1,8 +1,5 @@
 package nsquorum;
 
-import java.nio.ByteBuffer;
-import java.nio.CharBuffer;
-import java.nio.charset.CodingErrorAction;
 import java.nio.charset.StandardCharsets;
 import java.util.Objects;
 
@@ -15,17 +12,18 @@ final class Reasons {
 
     private Reasons() {}
 
-    /** The error's text, or else its type. */
-    static String plain(Throwable error) {
-        if (text(error).isEmpty() && !(error instanceof Retry || error instanceof Later)) {
-            return error.getClass().getSimpleName();
+    /** The error's text, or else its type. An unplanned error can have more. */
+    static String of(Throwable error, boolean isTyped) {
+        boolean isDelay = error instanceof Retry || error instanceof Later;
+        // A handler that throws one of these works as it should.
+        if (isTyped && !isDelay && !(error instanceof Bury)) {
+            return typed(error);
         }
-        // The node cuts it to its bytes.
-        return text(error).substring(0, Math.min(text(error).length(), BYTES_MAX));
+        return text(error).isEmpty() && !isDelay ? error.getClass().getSimpleName() : cut(text(error), BYTES_MAX);
     }
 
     /** The type and text of the error and of its root cause. Each of the two can claim half of the room. */
-    static String typed(Throwable error) {
+    private static String typed(Throwable error) {
         Throwable root = error;
         for (int depth = 0; depth < CAUSES_MAX && root.getCause() != null; depth++) {
             root = root.getCause();
@@ -54,10 +52,8 @@ final class Reasons {
 
     /** Cuts between characters. */
     private static String cut(String text, int bytesMax) {
-        ByteBuffer bytes = ByteBuffer.allocate(bytesMax);
-        StandardCharsets.UTF_8.newEncoder()
-                .onMalformedInput(CodingErrorAction.REPLACE)
-                .encode(CharBuffer.wrap(text), bytes, true);
-        return new String(bytes.array(), 0, bytes.position(), StandardCharsets.UTF_8);
+        byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+        // The rest of a character that is cut in two decodes as U+FFFD.
+        return new String(bytes, 0, Math.min(bytes.length, bytesMax), StandardCharsets.UTF_8).replaceAll("\uFFFD$", "");
     }
 }

@@ -5,17 +5,14 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.Map;
-import java.util.Optional;
 import java.util.StringJoiner;
+import org.apache.hc.core5.http.ClassicHttpRequest;
+import org.apache.hc.core5.http.message.BasicClassicHttpRequest;
 
 /** {@code waitMs} is how long a healthy node may hold the request. */
 record Request(String path, Map<String, String> query, Map<String, String> headers, byte[] body, long waitMs) {
     static final int CALL_ID_BYTES = 16;
     static final Request PING = new Request("/ping", Map.of("wait", "false"), Map.of(), new byte[0], 0);
-
-    static Request post(String path, Map<String, String> query, byte[] body) {
-        return new Request(path, query, Map.of(), body, 0);
-    }
 
     Request withHeader(String name, String value) {
         Map<String, String> more = new HashMap<>(headers);
@@ -35,23 +32,30 @@ record Request(String path, Map<String, String> query, Map<String, String> heade
         }
         // The clock is read in whole milliseconds, so 1 more rounds up.
         int age = (int) Math.min(ageMs + 1, Time.LONGEST.toMillis());
-        return post(path, query, ByteBuffer.wrap(body.clone()).putInt(CALL_ID_BYTES, age).array());
+        byte[] aged = ByteBuffer.wrap(body.clone()).putInt(CALL_ID_BYTES, age).array();
+        return new Request(path, query, headers, aged, waitMs);
     }
 
-    Optional<String> topic() {
-        return Optional.ofNullable(query.get("topic"));
+    String topic() {
+        return query.get("topic");
     }
 
     boolean isPublish() {
         return path.equals("/publish");
     }
 
-    String method() {
-        return path.equals(PING.path) ? "GET" : "POST";
-    }
-
-    String target() {
-        return path + "?" + encode(query);
+    /** {@code token} may be null. */
+    ClassicHttpRequest head(Node node, String token) {
+        String method = path.equals(PING.path) ? "GET" : "POST";
+        var head = new BasicClassicHttpRequest(method, null, null, path + "?" + encode(query));
+        head.addHeader("Host", node.authority());
+        head.addHeader("User-Agent", "nsquorum-java");
+        head.addHeader("Content-Length", body.length);
+        if (token != null) {
+            head.addHeader("Authorization", "Bearer " + token);
+        }
+        headers.forEach(head::addHeader);
+        return head;
     }
 
     static String encode(Map<String, String> query) {

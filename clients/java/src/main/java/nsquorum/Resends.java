@@ -6,7 +6,6 @@ import java.util.Arrays;
 import java.util.Deque;
 import java.util.Optional;
 import java.util.concurrent.LinkedBlockingDeque;
-import java.util.function.Supplier;
 
 /** The ids of calls that may have stored their messages. A program's resend takes the id, and so stores once. */
 final class Resends {
@@ -16,18 +15,18 @@ final class Resends {
 
     private final Deque<UnknownCall> calls = new LinkedBlockingDeque<>(CALLS_MAX);
 
-    void keep(String topic, byte[] content, byte[] id, Moment since) {
-        var call = new UnknownCall(topic, digestOf(content), id, since);
+    void keep(String topic, byte[] body, byte[] id, Moment since) {
+        var call = new UnknownCall(topic, digestOf(body), id, since);
         while (!calls.offerLast(call)) {
             calls.pollFirst();
         }
     }
 
-    Optional<UnknownCall> take(String topic, Supplier<byte[]> content) {
+    Optional<UnknownCall> take(String topic, byte[] body) {
         if (calls.isEmpty()) {
             return Optional.empty();
         }
-        byte[] digest = digestOf(content.get());
+        byte[] digest = digestOf(body);
         for (UnknownCall call : calls) {
             if (Arrays.equals(call.digest, digest) && call.topic.equals(topic) && calls.remove(call)) {
                 return Optional.of(call);
@@ -36,9 +35,12 @@ final class Resends {
         return Optional.empty();
     }
 
-    private static byte[] digestOf(byte[] content) {
+    /** Of a call's body after its id. */
+    private static byte[] digestOf(byte[] body) {
         try {
-            return MessageDigest.getInstance("SHA-256").digest(content);
+            var digest = MessageDigest.getInstance("SHA-256");
+            digest.update(body, Request.CALL_ID_BYTES, body.length - Request.CALL_ID_BYTES);
+            return digest.digest();
         } catch (NoSuchAlgorithmException impossible) {
             throw new IllegalStateException(impossible);
         }

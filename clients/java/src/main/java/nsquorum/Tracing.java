@@ -7,7 +7,7 @@ import java.util.OptionalInt;
 class Tracing {
     /** A span that is current in this thread until it ends. */
     interface Active {
-        /** The headers that carry the span's context. */
+        /** The HTTP headers that carry the span's context, which the node gives to the messages. */
         default Map<String, String> headers() {
             return Map.of();
         }

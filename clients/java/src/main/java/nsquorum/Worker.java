@@ -143,9 +143,6 @@ public final class Worker {
     /** Makes {@link #run} return once the running handlers have ended. Does not wait, and is safe in any thread. */
     public void stop() {
         isStopping.set(true);
-        if (threads != null) {
-            threads.returnStale();
-        }
     }
 
     private synchronized void prepare() {
@@ -155,7 +152,7 @@ public final class Worker {
         String name = Objects.requireNonNullElseGet(clientId, Worker::defaultClientId);
         var settings = new WorkerSettings(
                 topic, channel, name, concurrency, leaseMs, handlerTimeoutMs, isPatient, hasTypedReasons);
-        threads = new WorkerThreads(cluster, settings, new HandlerRunner(settings, tracing, handler), isStopping);
+        threads = new WorkerThreads(cluster, settings, tracing, handler, isStopping);
     }
 
     private void runAndLog() {

@@ -12,6 +12,7 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Predicate;
 
 /** One run of a worker: it receives, runs handlers, extends leases and settles. */
 final class WorkerThreads {
@@ -25,34 +26,35 @@ final class WorkerThreads {
 
     private final WorkerSettings settings;
     private final Contact contact;
-    private final Pace pace;
     private final Channel channel;
     private final HandlerRunner runner;
     private final Places places;
     private final AtomicBoolean isStopping;
     private final ExecutorService threads = Executors.newCachedThreadPool(this::newThread);
-    // Apart, because a node that has no room for a retry fails the whole request.
-    private final BlockingQueue<Settlement> succeeded = new LinkedBlockingQueue<>();
-    private final BlockingQueue<Settlement> failed = new LinkedBlockingQueue<>();
+    // The places bound it, because a job keeps its place until it is settled.
+    private final BlockingQueue<Settlement> results = new LinkedBlockingQueue<>();
     private final CountDownLatch ended = new CountDownLatch(1);
-    private final AtomicReference<Throwable> fatal = new AtomicReference<>();
+    private final AtomicReference<RuntimeException> fatal = new AtomicReference<>();
+    // From a failed poll with results until the next answered poll.
+    private volatile boolean resultsTravelAlone;
 
-    WorkerThreads(Cluster cluster, WorkerSettings settings, HandlerRunner runner, AtomicBoolean isStopping) {
+    WorkerThreads(
+            Cluster cluster, WorkerSettings settings, Tracing tracing, Handler handler, AtomicBoolean isStopping) {
         this.settings = settings;
-        this.contact = new Contact(settings, cluster.nodes().size());
-        this.pace = new Pace(settings.concurrency());
+        this.contact = new Contact(settings, cluster.nodes.size());
+        var pace = new Pace(settings.concurrency());
         this.channel = new Channel(cluster, settings, contact, pace);
-        this.runner = runner;
-        this.places = new Places(settings.concurrency(), pace, isStopping::get, succeeded::add);
+        this.runner = new HandlerRunner(settings, tracing, handler, pace);
+        this.places = new Places(settings.concurrency(), pace, isStopping::get, results::add);
         this.isStopping = isStopping;
     }
 
     void run() {
-        start(this::extend);
-        start(this::watchHandlers);
-        start(this::watchWaiting);
-        start(() -> settle(succeeded));
-        start(() -> settle(failed));
+        // Each has its own thread, because the first can wait for a node, and the second for a logger.
+        repeat(this::extend);
+        repeat(this::watchHandlers);
+        repeat(places::returnStale);
+        start(this::settle);
         start(this::receive);
         boolean wasInterrupted = false;
         while (ended.getCount() > 0) {
@@ -68,15 +70,8 @@ final class WorkerThreads {
         if (wasInterrupted) {
             Thread.currentThread().interrupt();
         }
-        Throwable error = fatal.get();
-        if (error instanceof Refused refusal) {
-            throw refusal;
-        }
-        if (error instanceof Stuck stuck) {
-            throw stuck;
-        }
-        if (error != null) {
-            throw new IllegalStateException("the worker has failed", error);
+        if (fatal.get() != null) {
+            throw fatal.get();
         }
     }
 
@@ -89,7 +84,7 @@ final class WorkerThreads {
         if (givenBack.isEmpty()) {
             return false;
         }
-        failed.addAll(givenBack);
+        results.addAll(givenBack);
         Log.warning("close has cancelled %d handlers of %s/%s, whose messages go back",
                 givenBack.size(), settings.topic(), settings.channel());
         return ended.await(GIVE_BACK_MS, TimeUnit.MILLISECONDS);
@@ -98,22 +93,19 @@ final class WorkerThreads {
     /** Does not wait for a handler that has called {@code System.exit}, because that call waits for this one. */
     void stopForShutdown() {
         isStopping.set(true);
-        while (ended.getCount() > 0 && !places.areAllExiting()) {
+        while (ended.getCount() > 0 && !places.isStopHeldBy(Job::isExiting)) {
             Time.pause(CHECK_MS);
         }
-    }
-
-    void returnStale() {
-        places.returnStale();
     }
 
     Health health() {
         Health health = contact.health();
         // After an error the worker takes no more messages, however long its last handlers run.
         if (ended.getCount() == 0 || fatal.get() != null) {
-            return new Health(Health.State.STOPPED, Optional.ofNullable(fatal.get()).or(health::lastError));
+            return new Health(Health.State.STOPPED, Optional.<Throwable>ofNullable(fatal.get()).or(health::lastError));
         }
-        if (health.state() == Health.State.WORKING && places.seemAllHung(settings.handlerTimeoutMs())) {
+        boolean seemAllHung = places.areAllTakenBy(job -> job.seemsHung(settings.handlerTimeoutMs()));
+        if (health.state() == Health.State.WORKING && seemAllHung) {
             return new Health(Health.State.STUCK, health.lastError());
         }
         return health;
@@ -135,23 +127,34 @@ final class WorkerThreads {
             } catch (Throwable error) {
                 // After the end, each task fails by its interrupt.
                 if (ended.getCount() > 0) {
-                    fatal.compareAndSet(null, error);
+                    var failure = new IllegalStateException("the worker has failed", error);
+                    fatal.compareAndSet(null, error instanceof Stuck stuck ? stuck : failure);
                     ended.countDown();
                 }
             }
         });
     }
 
+    private void repeat(Runnable check) {
+        start(() -> {
+            while (true) {
+                Thread.sleep(CHECK_MS);
+                check.run();
+            }
+        });
+    }
+
     private void receive() throws InterruptedException {
-        for (int count = places.awaitAndReserve(); count > 0; count = places.awaitAndReserve()) {
+        for (var poll = places.awaitAndReserve(); poll != null; poll = places.awaitAndReserve()) {
             List<Delivery> deliveries = List.of();
             try {
-                deliveries = channel.receive(count, isStopping::get);
+                deliveries = channel.receive(poll, isStopping::get);
+                resultsTravelAlone = false;
             } catch (Refused refusal) {
                 fatal.compareAndSet(null, refusal);
                 isStopping.set(true);
             }
-            begin(places.refill(count, List.of(), deliveries));
+            begin(places.refill(poll, List.of(), deliveries));
         }
         places.awaitNoJobs();
         channel.reportUnansweredPolls();
@@ -165,35 +168,23 @@ final class WorkerThreads {
     private void handleFrom(Job first) {
         Job job = first;
         while (job != null) {
-            if (job.lease().mayBeLost()) {
-                job = places.skip(job);
-                continue;
-            }
-            long beganAt = System.nanoTime();
             Settlement settlement = runner.run(job);
-            pace.noteHandler(System.nanoTime() - beganAt);
             // Before the result goes out, so that the message which it fetches finds the handler free.
             job = places.next(job);
-            submit(settlement);
+            if (settlement.job().isGivenBack()) {
+                places.release(List.of(settlement));
+            } else {
+                results.add(settlement);
+            }
         }
     }
 
-    private void submit(Settlement settlement) {
-        if (settlement.job().isGivenBack()) {
-            places.release(List.of(settlement));
-        } else if (settlement.action() == Settlement.Action.FINISH) {
-            succeeded.add(settlement);
-        } else {
-            failed.add(settlement);
-        }
-    }
-
-    private void settle(BlockingQueue<Settlement> ready) throws InterruptedException {
+    private void settle() throws InterruptedException {
         while (true) {
             List<Settlement> settlements = new ArrayList<>();
-            settlements.add(ready.take());
-            ready.drainTo(settlements, Channel.ITEMS_MAX - 1);
-            if (!finishAndReceive(settlements)) {
+            settlements.add(results.take());
+            results.drainTo(settlements, Channel.ITEMS_MAX - 1);
+            if (!settleAndReceive(settlements)) {
                 channel.settle(settlements);
                 places.release(settlements);
             }
@@ -201,54 +192,44 @@ final class WorkerThreads {
     }
 
     /** A busy worker needs only this request. Returns whether it has settled the jobs. */
-    private boolean finishAndReceive(List<Settlement> settlements) {
-        boolean areFinishes = settlements.stream().allMatch(one -> one.action() == Settlement.Action.FINISH);
-        if (!areFinishes || !channel.takesResultsWithPolls() || isStopping.get()) {
+    private boolean settleAndReceive(List<Settlement> settlements) {
+        // The poll would take a returned message again.
+        boolean hasReturn = settlements.stream().anyMatch(one -> one.action() == Settlement.Action.RETURN);
+        if (hasReturn || resultsTravelAlone || isStopping.get()) {
             return false;
         }
-        int count = places.reserve(settlements.size());
-        if (count == 0) {
+        Places.Poll poll = places.reserve(settlements.size());
+        if (poll == null) {
             return false;
         }
-        Optional<List<Delivery>> deliveries = channel.settleAndReceive(settlements, count);
+        Optional<List<Delivery>> deliveries = channel.settleAndReceive(settlements, poll);
+        resultsTravelAlone = deliveries.isEmpty();
         List<Settlement> settled = deliveries.isPresent() ? settlements : List.of();
-        begin(places.refill(Math.max(0, count - settlements.size()), settled, deliveries.orElse(List.of())));
+        begin(places.refill(poll, settled, deliveries.orElse(List.of())));
         return deliveries.isPresent();
     }
 
-    private void extend() throws InterruptedException {
-        while (true) {
-            Thread.sleep(CHECK_MS);
-            List<Lease> due = places.jobs().stream().filter(Job::isExtensionDue).map(Job::lease).toList();
-            for (int first = 0; first < due.size(); first += Channel.ITEMS_MAX) {
-                channel.extend(due.subList(first, Math.min(due.size(), first + Channel.ITEMS_MAX)));
-            }
+    private void extend() {
+        List<Lease> due = places.jobs().stream().filter(Job::isExtensionDue).map(Job::lease).toList();
+        for (int first = 0; first < due.size(); first += Channel.ITEMS_MAX) {
+            channel.extend(due.subList(first, Math.min(due.size(), first + Channel.ITEMS_MAX)));
         }
     }
 
-    /** Apart from the tasks that can wait for a node or a logger. */
-    private void watchWaiting() throws InterruptedException {
-        while (true) {
-            Thread.sleep(CHECK_MS);
-            places.returnStale();
-        }
-    }
-
-    /** Apart from the extensions, which can wait for a node. */
-    private void watchHandlers() throws InterruptedException {
-        while (!places.areAllOverdueFor(settings.leaseMs())) {
-            Thread.sleep(CHECK_MS);
-            for (Job job : places.running()) {
-                String id = job.delivery().id();
-                if (job.cancelAfter(settings.handlerTimeoutMs())) {
-                    Log.warning("the handler of message %s of %s is overdue, and is interrupted", id, settings.topic());
-                }
-                if (job.takeLossReport()) {
-                    Log.warning("lost the lease of message %s of %s while its handler runs", id, settings.topic());
-                }
+    private void watchHandlers() {
+        for (Job job : places.running()) {
+            String id = job.delivery.id();
+            if (job.cancelAfter(settings.handlerTimeoutMs())) {
+                Log.warning("the handler of message %s of %s is overdue, and is interrupted", id, settings.topic());
+            }
+            if (job.takeLossReport()) {
+                Log.warning("lost the lease of message %s of %s while its handler runs", id, settings.topic());
             }
         }
-        throw new Stuck("all handlers of %s/%s are overdue, and have not ended within one lease"
-                .formatted(settings.topic(), settings.channel()));
+        Predicate<Job> isStuck = job -> job.isOverdueFor(settings.leaseMs());
+        if (places.areAllTakenBy(isStuck) || places.isStopHeldBy(isStuck)) {
+            throw new Stuck("all handlers of %s/%s are overdue, and have not ended within one lease"
+                    .formatted(settings.topic(), settings.channel()));
+        }
     }
 }

@@ -1,0 +1,50 @@
+package nsquorum;
+
+import java.util.HashSet;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** The name of the cluster that first served a client. Each request has it, so that other clusters do nothing. */
+final class ClusterName {
+    private static final String HEADER = "X-NSQ-Cluster";
+
+    // The addresses at which an answer had the name.
+    private final Set<Node> homes = new HashSet<>();
+    private final Set<Node> reportedStrangers = ConcurrentHashMap.newKeySet();
+    // Null until a cluster has served the client.
+    private String name;
+
+    synchronized Request label(Request request) {
+        return name == null ? request : request.withHeader(HEADER, name);
+    }
+
+    /** Whether the address is a home, and other clusters have taken all homes, as when a cluster is made anew. */
+    synchronized boolean isGoneFrom(Node node, Set<Node> ofOtherClusters) {
+        return homes.contains(node) && ofOtherClusters.containsAll(homes);
+    }
+
+    /** Renewals need the lock, so a slow logger must not run under it. */
+    void noteAnswer(Request sent, Node node, Response response) {
+        if (response.isFromOtherCluster() && reportedStrangers.add(node)) {
+            Log.warning("%s belongs to another cluster, and is skipped", node.authority());
+        }
+        String answered = response.isFromNode() ? response.headers().get(HEADER) : null;
+        if (answered != null && follow(sent.headers().get(HEADER), answered, node, response.status() == 200)) {
+            Log.warning("the client follows another cluster, which has answered at %s", node.authority());
+        }
+    }
+
+    /** Returns whether the client has left its cluster. A late answer to a request with a former name is no reason. */
+    private synchronized boolean follow(String sent, String answered, Node node, boolean hasServed) {
+        boolean isNew = hasServed && Objects.equals(sent, name) && !answered.equals(name);
+        if (isNew) {
+            name = answered;
+            homes.clear();
+        }
+        if (answered.equals(name)) {
+            homes.add(node);
+        }
+        return isNew && sent != null;
+    }
+}
