@@ -53,13 +53,13 @@ type confirmation struct {
 	ID string
 	// It is -1 if the node has not said.
 	Duplicates int
-	// The only field that every confirmation has.
-	Once *bool
+	// Every confirmation has it, and it is always true.
+	Once bool
 }
 
 func (c *confirmation) read(body []byte) bool {
 	*c = confirmation{Duplicates: -1}
-	return json.Unmarshal(body, c) == nil && c.Once != nil
+	return json.Unmarshal(body, c) == nil && c.Once
 }
 
 // Publish returns once the message is stored, or fails with [*Refused] or [*Unavailable]. options may be nil.
