@@ -12,9 +12,11 @@ compiling_stages=(doc-tests rustdoc dependencies)
 # These load the machine or have tight deadlines, so each runs alone.
 heavy_stages=(nodes-rest clusters-rest nsqjs-suite)
 # These run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install what it uses.
-script_stages=(slow-tests console backups teams interop-rest stock-nsqd interop-nodes stock-tools ledger libraries
+script_stages=(console backups teams interop-rest stock-nsqd interop-nodes stock-tools ledger libraries
     snippets releases-data-rest interop-kills forwarding refusals access move migration outcomes stock-lookup s3
     invoices monitoring openapi erasing script-tests)
+# Many faults or histories in a row. They are `./dev test long`, for which a slow machine has no time in CI.
+long_stages=(slow-tests clusters-long simulation-rest)
 # These need a build of their own, so `./dev test rest` leaves them out.
 fuzz_stages=(fuzz-parsers fuzz-node)
 
@@ -26,7 +28,7 @@ declare -A stage_loads=(
     [tutorial]=50 [console]=70 [interop-rest]=80 [stock-nsqd]=30 [interop-nodes]=90 [stock-tools]=50 [ledger]=70
     [snippets]=80 [backups]=80 [interop-kills]=75 [forwarding]=60 [refusals]=50 [access]=160 [migration]=70
     [outcomes]=40 [stock-lookup]=20 [s3]=40 [monitoring]=50 [openapi]=50 [libraries]=60 [erasing]=30
-    [slow-tests]=130 [releases-data-quick]=175 [releases-data-rest]=175
+    [releases-data-quick]=175 [releases-data-rest]=175
 )
 
 deploy_process_stages=(package docker kubernetes)
@@ -37,7 +39,7 @@ split_stages=(install nodes clusters interop releases-data simulation)
 # shellcheck disable=SC2034 # for ./dev
 quick_tier=(release build install-quick fast-tests "${quick_process_stages[@]}" simulation-quick)
 stages_needing_release=("${quick_process_stages[@]}" simulation-quick "${heavy_stages[@]}" "${script_stages[@]}"
-    simulation-rest "${deploy_process_stages[@]}")
+    "${long_stages[@]}" "${deploy_process_stages[@]}")
 # shellcheck disable=SC2034 # for ./dev
 all_stages=(release build install-quick install-rest fast-tests "${static_stages[@]}" "${compiling_stages[@]}"
     "${fuzz_stages[@]}" helm "${stages_needing_release[@]}" "${split_stages[@]}")
@@ -77,18 +79,28 @@ run_quick() {
 }
 
 run_rest() {
-    local simulation
     has_run build || one_by_one build
     if has_failed build; then
         one_by_one "${static_stages[@]}"
-        leave_out build "${compiling_stages[@]}" "${heavy_stages[@]}" "${script_stages[@]}" simulation-rest
+        leave_out build "${compiling_stages[@]}" "${heavy_stages[@]}" "${script_stages[@]}"
+        return
+    fi
+    use_release
+    one_by_one "${static_stages[@]}" "${compiling_stages[@]}" install-rest "${heavy_stages[@]}"
+    in_parallel_if_installed install-rest "${script_stages[@]}"
+}
+
+run_long() {
+    local simulation
+    has_run build || one_by_one build
+    if has_failed build; then
+        leave_out build "${long_stages[@]}"
         return
     fi
     use_release
     start simulation-rest
     simulation=$started
-    one_by_one "${static_stages[@]}" "${compiling_stages[@]}" install-rest "${heavy_stages[@]}"
-    in_parallel_if_installed install-rest "${script_stages[@]}"
+    one_by_one clusters-long slow-tests
     finish "$simulation"
 }
 
@@ -273,19 +285,25 @@ install_seaweedfs() {
 heavy_node_tests='test(/^(connections|damage|disk_errors|disk_full|greedy_clients|memory)::/)
     | test(/^machines::(the_only_seed_rejoins|a_script_on_a_terminal|seeds_that_wait)/)
     | test(/^(names::lookupds_statsd|power_cut::a_deferral_is_not_shortened)/)'
-heavy_cluster_tests='test(/^(deferred|disasters|guarantee_costs|large_topic|leader_death|many_topics|membership)::/)
-    | test(/^(new_channels|old_metrics|partitions|probes|quorum_loss|retained|rolling|upgrade)::/)
+long_cluster_tests='test(/^(disasters|large_topic|membership|new_channels|quorum_loss|retained|upgrade)::/)
+    | test(=partitions::promises_hold_in_partitions)'
+heavy_cluster_tests="$long_cluster_tests"'
+    | test(/^(deferred|guarantee_costs|leader_death|many_topics|old_metrics|partitions|probes|rolling)::/)
     | test(/^(discovery::dead_nodes|lost_data::a_node_that_comes|lost_majority::a_survivor_that_had)/)
     | test(/^(power_loss::.*(at_once|in_turn)$|repair::a_node_with_a_damaged_table|stops::a_second_stop)/)'
 
 stage_nodes_quick() { nextest -p nsquorum-node-tests --test integration -E "not ($heavy_node_tests)"; }
 stage_nodes_rest() { nextest -p nsquorum-node-tests --test integration -E "$heavy_node_tests"; }
 stage_clusters_quick() { nextest -p nsquorum-cluster-tests --test integration -E "not ($heavy_cluster_tests)"; }
-stage_clusters_rest() { nextest -p nsquorum-cluster-tests --test integration -E "$heavy_cluster_tests"; }
+stage_clusters_long() { nextest -p nsquorum-cluster-tests --test integration -E "$long_cluster_tests"; }
+
+stage_clusters_rest() {
+    nextest -p nsquorum-cluster-tests --test integration -E "($heavy_cluster_tests) - ($long_cluster_tests)"
+}
 
 # seeds TIER REST-END ALL-END ARGUMENT...: the quick tier runs the first two seeds, and the other tier goes on up to
 # REST-END. With NSQUORUM_ALL_SEEDS it goes on up to ALL-END, for which CI has no time.
-# Most seeds run in `./dev test rest`, because its tests mostly wait and leave the cores idle.
+# Most seeds run in `./dev test long`, because its clusters mostly wait and leave the cores idle.
 seeds() {
     local tier=$1 quick_end=2 end=$2
     [ -z "${NSQUORUM_ALL_SEEDS:-}" ] || end=$3
