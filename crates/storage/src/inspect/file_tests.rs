@@ -353,6 +353,19 @@ fn a_log_that_was_closed_within_a_failed_large_write_is_not_damaged() {
 }
 
 #[test]
+fn a_last_record_with_any_wrong_length_is_damage_and_no_torn_tail() {
+    let (_dir, folder) = database();
+    let (path, number) = newest_log(&folder);
+    let mut last = 0;
+    log_records::scan(&path, number, |offset, _| last = offset as usize).unwrap();
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[last + 4..last + 6].copy_from_slice(&0x7777_u16.to_le_bytes());
+    fs::write(&path, bytes).unwrap();
+    let scan = log_records::scan(&path, number, |_, _| {}).unwrap();
+    assert_eq!(scan.damage.len(), 1, "{scan:?}");
+}
+
+#[test]
 fn zeros_behind_a_log_are_a_tail_and_bytes_behind_zeros_are_damage() {
     let (_dir, folder) = database();
     let (path, number) = newest_log(&folder);

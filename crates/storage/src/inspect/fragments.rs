@@ -147,7 +147,7 @@ impl Blocks {
     /// A header whose fragment would not end before its block does.
     fn beyond_the_block(&mut self, stored: u32, length: u16, kind: u8) -> Found<'static> {
         let offset = self.start + self.at as u64;
-        let damaged_header = restored_by_one_bit(&self.block[self.at..], stored, length, kind);
+        let damaged_header = restored_header(&self.block[self.at..], stored, length, kind);
         let (last, block_end) = (self.is_last(), self.start + self.block.len() as u64);
         self.at = match &damaged_header {
             Some((true_end, _)) => self.at + true_end,
@@ -268,16 +268,20 @@ fn fragment_is_intact(rest: &[u8]) -> bool {
     }
 }
 
-/// Whether changing one bit of the length or of the type makes the record whole and its CRC right: where it then ends,
-/// and what to say.
-fn restored_by_one_bit(rest: &[u8], stored: u32, length: u16, kind: u8) -> Option<(usize, String)> {
-    let lengths = (0..16).map(|bit| length ^ (1 << bit)).find_map(|changed| {
-        let end = intact_end(rest, stored, changed, kind)?;
-        Some((
-            end,
-            format!("length of a log record reads {length}; its checksum fits {changed}"),
-        ))
-    });
+/// Whether the record is whole and its CRC right with one bit of the length or of the type changed, or with the length
+/// of all that is left: where it then ends, and what to say.
+fn restored_header(rest: &[u8], stored: u32, length: u16, kind: u8) -> Option<(usize, String)> {
+    let to_the_end = u16::try_from(rest.len() - HEADER_BYTES).ok();
+    let lengths = (0..16)
+        .map(|bit| length ^ (1 << bit))
+        .chain(to_the_end)
+        .find_map(|changed| {
+            let end = intact_end(rest, stored, changed, kind)?;
+            Some((
+                end,
+                format!("length of a log record reads {length}; its checksum fits {changed}"),
+            ))
+        });
     lengths.or_else(|| {
         (0..8).map(|bit| kind ^ (1 << bit)).find_map(|changed| {
             let end = intact_end(rest, stored, length, changed)?;
