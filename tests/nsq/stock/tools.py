@@ -197,6 +197,7 @@ class Run:
     def __init__(self, options, nodes, folder):
         self.options, self.folder = options, folder
         self.started = []
+        self.counter_seen_at = 0
         self.admins = []
         # A stock nsqlookupd that the nodes register with.
         nsqlookupd = self.server("nsqlookupd", f"{options.programs}/nsqlookupd")
@@ -284,6 +285,7 @@ def pages(run, admin, by_lookup):
         total += sum(found["message_count"] for found in page["topics"] if found["topic_name"] == topic)
     check(total == count, f"node pages: {total} messages, not {count}")
     counters = admin.page("/counter")["stats"].values()
+    run.counter_seen_at = time.monotonic()
     counted = sum(found["message_count"] for found in counters if found["topic_name"] == topic)
     check(counted == count, f"counter: {counted} messages, not {count}")
 
@@ -392,6 +394,8 @@ def empty_topic(run, admin, by_lookup):
 
 def delete_topic(run, admin, by_lookup):
     """The publisher goes on, so the topic is there again at once, with the channels that the stock nsqlookupd still knows of it."""
+    # A node takes a Delete for a Tombstone for 6 s after the page of counters.
+    time.sleep(max(0, run.counter_seen_at + 6 - time.monotonic()))
     topic = f"deleting-{by_lookup}"
     run.cluster.create(topic, "c")
     emptied(run, topic, f"/topics/{topic}", "DELETE", None, admin, lambda count: run.drained(topic, "c", count))

@@ -17,6 +17,8 @@ use crate::config::Corruption;
 
 /// A client that has taken nothing for so long does not read.
 const STALL_TIME_MAX: Duration = Duration::from_secs(1);
+/// Far above the usual difference between the answers of two topics.
+const SLOW_PUBLISH: Duration = Duration::from_millis(100);
 
 impl Machine {
     /// What the first unanswered command waits for.
@@ -29,8 +31,20 @@ impl Machine {
         }
     }
 
+    /// Whether the oldest publish has waited so long that it may well fail.
+    pub(crate) fn has_slow_publish(&self, now: Monotonic) -> bool {
+        matches!(self.replies.front(), Some(Reply::Publish(publish)) if publish.received + SLOW_PUBLISH <= now)
+    }
+
+    /// A later publish is stored while a slow one waits, such as a duplicate of a held message. If that one fails, the
+    /// client repeats all later ones. So no further publish is executed until it has its answer.
+    pub(crate) fn hold_publishes(&mut self) {
+        self.holds_publishes = true;
+    }
+
     /// The result of the oldest publish.
     pub(crate) fn published(&mut self, result: Result<(), PublishError>, now: Monotonic) {
+        self.holds_publishes = false;
         let Some(Reply::Publish(publish)) = self.replies.pop() else {
             unreachable!("a result arrives only for the publish that is awaited");
         };
@@ -59,9 +73,6 @@ impl Machine {
                 if cause.is_refusal() {
                     self.note_refusal(Some(&publish.topic), &cause, now);
                 }
-                if matches!(cause, PublishError::DuplicateInFlight(_)) {
-                    return self.fail_before_later_answers(&error, now);
-                }
                 let delay = self.outages.failed(&publish.topic, &cause, now);
                 if !delay.is_zero() {
                     let tell_at = now + delay;
@@ -72,14 +83,6 @@ impl Machine {
             }
         };
         self.write(reply, now);
-        self.settle(now);
-    }
-
-    /// A duplicate may have waited while later publishes were stored. Unanswered, they would be repeated.
-    fn fail_before_later_answers(&mut self, error: &ProtocolError, now: Monotonic) {
-        self.write_error(error);
-        self.log_disconnect(&error.redacted());
-        self.finish(End::Linger, now);
         self.settle(now);
     }
 
@@ -409,18 +412,14 @@ impl Machine {
         }
     }
 
-    fn write_error(&mut self, error: &ProtocolError) {
-        if let Some(payload) = error.payload() {
-            self.output.append(|tail| frame::error(tail, payload));
-        }
-        self.metrics.protocol_errors.increment(1);
-    }
-
     fn write(&mut self, reply: Reply, now: Monotonic) {
         match reply {
             Reply::Response(data) => self.output.append(|tail| frame::response(tail, &data)),
             Reply::Error(error) => {
-                self.write_error(&error);
+                if let Some(payload) = error.payload() {
+                    self.output.append(|tail| frame::error(tail, payload));
+                }
+                self.metrics.protocol_errors.increment(1);
                 if error.fatality() != Fatality::KeepOpen {
                     self.log_disconnect(&error.redacted());
                     // The client takes the connection for broken: nothing else is answered or executed.

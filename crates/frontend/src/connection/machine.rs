@@ -105,6 +105,8 @@ pub(crate) struct Machine {
     pub(super) publish_failure: Option<Box<PublishError>>,
     /// Whether the connection uses a topic that has had a timeout lately, as the shell last saw.
     pub(super) is_limited: bool,
+    /// Until the oldest publish has its answer.
+    pub(super) holds_publishes: bool,
     pub(super) congestion: Congestion,
     /// When the large command that is arriving has to be complete.
     pub(super) command_by: Option<Monotonic>,
@@ -159,6 +161,7 @@ impl Machine {
             waits_for_room: false,
             publish_failure: None,
             is_limited: false,
+            holds_publishes: false,
             congestion: Congestion::None,
             command_by: None,
             held: None,
@@ -279,7 +282,7 @@ impl Machine {
             // Nothing is stored any more once a publish has failed: the client will take everything behind it for
             // failed, and send it again.
             Command::Pub { .. } | Command::Mpub { .. } | Command::Dpub { .. } => {
-                has_room && !matches!(self.replies.front(), Some(Reply::Failed { .. }))
+                has_room && !self.holds_publishes && !matches!(self.replies.front(), Some(Reply::Failed { .. }))
             }
             Command::Cls | Command::LongDelay { .. } => has_room,
             Command::Fin(_) | Command::Req { .. } | Command::Touch(_) => {

@@ -11,10 +11,8 @@ use nsquorum_http::{PossibleTombstone, Request, is_from_nsqadmin};
 use parking_lot::Mutex;
 
 const QUERY_OF_ALL_TOPICS: &str = "format=json&include_clients=false";
-/// From the answer with the statistics to a Tombstone's next request.
-const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
-/// It usually follows within milliseconds. If another request comes later than this, the answer was for a page.
-const USUALLY_WITHIN: Duration = Duration::from_millis(200);
+/// From the answer with the statistics to a Tombstone's next request. nsqadmin gives up on an answer after 5 s.
+const FOLLOWS_WITHIN: Duration = Duration::from_secs(6);
 const ANSWERS_MAX: usize = 64;
 
 /// When a node has lately sent nsqadmin the statistics of all topics. Each answer stands for one Tombstone.
@@ -24,13 +22,9 @@ pub(super) struct TombstoneWatch(Mutex<VecDeque<Monotonic>>);
 impl TombstoneWatch {
     /// To be called when a request that changes nothing has been answered.
     pub(super) fn note_answer(&self, request: &Request, now: Monotonic) {
-        if !is_from_nsqadmin(request) {
-            return;
-        }
-        let mut answers = self.0.lock();
-        // Older answers were for pages.
-        answers.retain(|at| now.since(*at) < USUALLY_WITHIN);
-        if request.uri().path() == "/stats" && request.uri().query() == Some(QUERY_OF_ALL_TOPICS) {
+        let uri = request.uri();
+        if is_from_nsqadmin(request) && uri.path() == "/stats" && uri.query() == Some(QUERY_OF_ALL_TOPICS) {
+            let mut answers = self.0.lock();
             answers.truncate(ANSWERS_MAX - 1);
             answers.push_front(now);
         }

@@ -93,7 +93,7 @@ fn a_failed_publish_ends_the_connection_and_no_later_one_is_answered() {
 }
 
 #[test]
-fn publishes_behind_a_duplicate_that_has_waited_get_their_answers_before_the_end() {
+fn no_ok_follows_the_error_of_a_duplicate_that_has_waited() {
     let mut script = Script::open();
     let mut bytes = publish(b"a");
     encode::publish(&mut bytes, &topic(), b"b");
@@ -101,9 +101,7 @@ fn publishes_behind_a_duplicate_that_has_waited_get_their_answers_before_the_end
     let held = PublishError::DuplicateInFlight(nsquorum_api::Id(1));
     let text = format!("E_PUB_FAILED PUB failed {held}");
     script.machine.published(Err(held), script.now);
-    assert_eq!(script.machine.ended(), None);
-    script.machine.published(Ok(()), script.now);
-    assert_eq!(script.take_frames(), [error(&text), ok()]);
+    assert_eq!(script.take_frames(), [error(&text)]);
     assert_eq!(script.machine.ended(), Some(End::Linger));
 }
 
