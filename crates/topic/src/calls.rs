@@ -153,6 +153,12 @@ impl Calls {
         first.or(self.repeats.firsts.get(&id)).copied()
     }
 
+    /// The lowest first message of all calls. It goes through all of them.
+    pub(crate) fn lowest_first(&self) -> Option<Seq> {
+        let firsts = self.first_tries.firsts.values().chain(self.repeats.firsts.values());
+        firsts.min().copied()
+    }
+
     /// Every call that was stored after this time is remembered.
     pub const fn forgotten_until(&self) -> LogTime {
         self.forgotten_until

@@ -369,7 +369,11 @@ impl TopicState {
                 let decision = self.queue.release_key(seq, force, self.config.settings(), step);
                 step.effects.push(Effect::Decided(decision));
             }
-            Event::Release { below } => self.queue.release_kept(below, step.time),
+            Event::Release { below } => {
+                let may_be_asked = step.has_level_18() && !self.queue.released().is_empty();
+                let calls_from = may_be_asked.then(|| self.calls.lowest_first()).flatten();
+                self.queue.release_kept(below, calls_from, step.time);
+            }
             Event::Configure {
                 channel,
                 changes,

@@ -68,7 +68,8 @@
 //! - From version 12 on, the bound of the given-up messages forgets how they were given up, and not the messages.
 //! - From version 13 on, a new lasting channel gets the unclaimed messages, or those of channels that have finished
 //!   none. A topic keeps `http_receive=off`, and `max_defer` may exceed the dedup window. The key of an unfinished
-//!   message can be released after its window. The oldest ids of calls go first, and none ages between leaders.
+//!   message can be released after its window, and that is remembered as long as its call. The oldest ids of calls go
+//!   first, and none ages between leaders.
 
 use bytes::BufMut;
 use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};

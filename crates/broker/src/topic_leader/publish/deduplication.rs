@@ -189,10 +189,13 @@ impl Deduplication {
         known: &mut PublishInputs<'_>,
     ) -> Result<Verdict, Arc<ReadError>> {
         let call = call_of(publish, known);
-        if let Some(call) = call
-            && let Some(first) = self.calls.first_of(call, known)
+        let first_of_call = call.and_then(|call| self.calls.first_of(call, known));
+        if let Some((call, first)) = call.zip(first_of_call)
             && !is_released(first, &looked_up, known)
         {
+            if let Some(released) = unplaced_release(first, &looked_up, known) {
+                return Ok(Verdict::only(Err(PublishError::KeyReused(known.id(released)))));
+            }
             let mut verdict = self.calls.verdict_on_repeat(call, first, publish, known);
             // A consumer that retries by publishing can repeat an `Idempotency-Key`, but not a library's random id.
             if publish.given.call.is_some_and(|call| call.request_id.is_some()) {
@@ -207,7 +210,7 @@ impl Deduplication {
         let mut draft = VerdictDraft::new(known, &self.admitted, begin, self.observations, publish.given.machine);
         let result = match publish.forwarded() {
             Some(forwarded) => draft.decide_forwarded(&publish.messages, looked_up, forwarded)?,
-            None => draft.decide_whole(&publish.messages, looked_up)?,
+            None => draft.decide_whole(&publish.messages, looked_up, first_of_call)?,
         };
         let Ok(receipt) = result else {
             return Ok(Verdict::only(result));
@@ -248,12 +251,19 @@ fn are_all_keyed(looked_up: &PublishKeys) -> bool {
     !looked_up.is_empty() && messages.all(|message| message.as_ref().is_ok_and(|keys| keys.first.is_some()))
 }
 
-/// Whether an operator has released a key of a repeated call, so that its message can be published again. The keys then
-/// decide, unless a message without one would be stored twice by that.
+/// Whether an operator has released a key of a repeated call, so that its message can be published again.
 fn is_released(first: Seq, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> bool {
     let released = known.state.queue.released();
-    let mut originals = indexed(looked_up).into_iter().chain([first]);
-    are_all_keyed(looked_up) && originals.any(|seq| released.contains(seq))
+    let is_only_message = looked_up.len() == 1 && released.contains(first);
+    is_only_message || indexed(looked_up).into_iter().any(|seq| released.contains(seq))
+}
+
+/// A released message that may be of a repeated batch, although the index no longer says which of them it is.
+fn unplaced_release(first: Seq, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> Option<Seq> {
+    let mut first_keys = looked_up.iter().flatten().filter_map(|message| message.first.as_ref());
+    let has_expired_key = first_keys.any(|answer| answer.row.is_none());
+    let released = known.state.queue.released().iter_from(first).next()?;
+    (has_expired_key && released < first.plus(looked_up.len() as u64)).then_some(released)
 }
 
 /// The messages of a call that was stored before. Those without a key follow its first.

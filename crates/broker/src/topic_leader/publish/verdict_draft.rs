@@ -174,11 +174,13 @@ impl<'a> VerdictDraft<'a> {
         }
     }
 
-    /// Judges a producer's publish, which is stored whole or not at all.
+    /// Judges a producer's publish, which is stored whole or not at all. If its call was stored before, from
+    /// `first_of_call` on, only a message whose key was released can be new.
     pub(super) fn decide_whole(
         &mut self,
         messages: &[NewMessage],
         looked_up: PublishKeys,
+        first_of_call: Option<Seq>,
     ) -> Result<PublishResult, Arc<ReadError>> {
         let mut first = None;
         let mut is_checked = true;
@@ -202,8 +204,14 @@ impl<'a> VerdictDraft<'a> {
                     return Ok(Err(refusal(index, why.error.into(), key_part)));
                 }
             };
-            is_checked &= looked_up.first.is_some();
-            let fate = self.judge_message(message, looked_up)?;
+            is_checked &= looked_up.first.is_some() || first_of_call.is_some();
+            let row = looked_up.first.as_ref().and_then(|answer| answer.row);
+            let indexed = row.map(|row| Seq::new(row.seq));
+            let is_released = indexed.is_some_and(|seq| self.known.state.queue.released().contains(seq));
+            let fate = match first_of_call {
+                Some(first) if messages.len() > 1 && !is_released => Fate::Duplicate(indexed.unwrap_or(first)),
+                _ => self.judge_message(message, looked_up)?,
+            };
             self.count_dropped(&fate);
             match fate {
                 Fate::Duplicate(seq) | Fate::Ignored(seq) if message.defer_ms > 0 && self.known.is_held(seq, None) => {

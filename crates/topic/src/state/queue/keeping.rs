@@ -44,7 +44,7 @@ impl Queue {
     pub(crate) fn follow_topic_settings(&mut self, settings: &Settings, step: &mut Step<'_>) {
         let kept = self.kept.take().unwrap_or(Kept::new(self.next_seq(), step.time));
         self.kept = settings.span().map(|_| kept);
-        self.trim_withdrawn();
+        self.trim_withdrawn(step.has_level_18().then(|| self.seq_base()));
         self.channels.follow_defaults(settings.of_channels, step);
     }
 
@@ -56,12 +56,12 @@ impl Queue {
         self.given_up.skip(before, after);
     }
 
-    pub(crate) fn release_kept(&mut self, below: Seq, now: LogTime) {
+    pub(crate) fn release_kept(&mut self, below: Seq, calls_from: Option<Seq>, now: LogTime) {
         let below = below.min(self.next_seq());
         if let Some(kept) = &mut self.kept {
             kept.release(below, now);
         }
-        self.trim_withdrawn();
+        self.trim_withdrawn(calls_from);
     }
 
     pub(crate) fn impact_of_seek(

@@ -230,7 +230,7 @@ impl Queue {
         self.given_up = GivenUp::default();
         self.unclaimed = Unclaimed::default();
         self.kept = None;
-        self.trim_withdrawn();
+        self.trim_withdrawn(None);
         self.paused_at = None;
         self.floor = next_seq;
         self.deferrals.drop_unreleased();

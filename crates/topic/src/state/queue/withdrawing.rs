@@ -42,15 +42,16 @@ impl Queue {
         }
     }
 
-    /// No seek reaches what is not kept.
-    pub(super) fn trim_withdrawn(&mut self) {
+    /// No seek reaches what is not kept. But from `calls_from` on, a repeated call may ask whether a key was released.
+    pub(super) fn trim_withdrawn(&mut self, calls_from: Option<Seq>) {
         let kept_from = self.kept_from();
-        self.released.remove_below(kept_from);
+        self.released
+            .remove_below(calls_from.map_or(kept_from, |from| from.min(kept_from)));
         self.channels
             .change_all(|channel| channel.withdrawn.remove_below(kept_from));
     }
 
-    /// The kept messages that have given up their dedup keys.
+    /// The messages that have given up their dedup keys, while they are kept or their calls are remembered.
     pub const fn released(&self) -> &SeqSet {
         &self.released
     }

@@ -393,13 +393,39 @@ fn a_repeated_batch_stores_the_message_whose_key_was_released() {
 }
 
 #[test]
-fn a_release_does_not_store_a_repeated_message_without_a_key_again() {
+fn after_the_dedup_window_a_repeated_call_stores_its_released_message_and_no_other() {
+    for (words, stored) in [("a", "a a"), ("a b", "a b a")] {
+        let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1s&max_attempts=1"));
+        let let_window_pass = |rig: &mut Rig| {
+            for _ in 0..5 {
+                rig.pass_ms(1000);
+                rig.settle();
+            }
+        };
+        rig.call(7, 0, words).unwrap();
+        let worker = rig.subscribe("billing", 2);
+        rig.ready(worker, 0);
+        rig.end(worker, 1, REQ);
+        rig.held(worker).into_iter().for_each(|seq| rig.finish(worker, seq));
+        let_window_pass(&mut rig);
+        assert_eq!(rig.count("/topic/release_key?id=0000000000000001"), 1);
+        rig.publish("other");
+        let_window_pass(&mut rig);
+        rig.call(7, 0, words).unwrap();
+        assert_eq!(rig.stored().replace(" other", ""), stored);
+    }
+}
+
+#[test]
+fn a_repeated_batch_stores_its_released_message_and_none_without_a_key() {
     let mut rig = Rig::new("dedup_key=json:/o&missing_key=accept&max_attempts=1");
     rig.call(7, 0, "a/x b").unwrap();
     let worker = rig.subscribe("billing", 1);
     rig.end(worker, 1, REQ);
     assert_eq!(rig.count("/topic/release_key?id=0000000000000001"), 1);
-    assert_eq!(rig.call(7, 50, "a/x b"), checked(1, 2));
+    assert_eq!(rig.call(7, 50, "a/x b"), checked(3, 1));
+    assert_eq!(rig.call(7, 90, "a/x b"), checked(3, 2));
+    assert_eq!(rig.stored(), "a b a");
 }
 
 #[test]
