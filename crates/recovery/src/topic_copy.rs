@@ -26,6 +26,8 @@ pub struct TopicCopy {
     pub replicas: Option<NonZeroU8>,
     /// The number of unfinished messages, by the name of their channel.
     pub unfinished: BTreeMap<String, u64>,
+    /// The number of messages that only ephemeral channels have got, and that wait for a lasting one.
+    pub unclaimed: u64,
     /// The backup's feature level, which the cluster must have reached.
     pub feature_level: FeatureLevel,
     /// The length of the upload.
@@ -101,6 +103,7 @@ impl TopicCopy {
             ids: metadata.ids.message_ids(topic),
             replicas: metadata.replicas.replicas_set_for(record.group),
             unfinished: unfinished.collect(),
+            unclaimed: state.map_or(0, |state| state.unclaimed),
             feature_level: metadata.feature_level(),
             bytes: 0,
             warnings: survey.topics().iter().flat_map(TopicRemains::warnings).collect(),

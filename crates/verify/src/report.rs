@@ -210,6 +210,9 @@ pub struct TopicReport {
     /// purged entry. `Some` adds a finding at [`Place::PurgedEntries`].
     #[serde(skip)]
     pub missing_count: Option<u64>,
+    /// Messages that only ephemeral channels have got, and that wait for the first lasting one.
+    #[serde(skip)]
+    pub unclaimed: u64,
     /// Where deliveries stop while the topic is paused.
     pub paused_at: Option<Seq>,
     /// Deferred messages that are released to the channels.

@@ -71,6 +71,7 @@ impl TopicReplay {
             purge_floor: state.queue.purge_floor(),
             index_points: state.points.iter().len() as u64,
             missing_count,
+            unclaimed: state.queue.unclaimed.numbers().len(),
             paused_at: state.queue.paused_at(),
             deferred: deferrals.due().map(|(due, seq)| Deferred { seq, due }).collect(),
             unreleased: deferrals

@@ -50,7 +50,7 @@ impl Shared<'_> {
     }
 
     /// Something cannot be read here. If another replica can read it, that one leads from now on.
-    pub(super) fn unreadable(&mut self, error: &dyn std::error::Error) -> ControlFlow<LeadershipEnd> {
+    pub(super) fn unreadable(&mut self, error: &dyn std::fmt::Display) -> ControlFlow<LeadershipEnd> {
         let cause = error.to_string();
         self.outputs.push(LeaderOutput::Unreadable { cause });
         if self.is_replicated() && !self.context.is_only_replica {

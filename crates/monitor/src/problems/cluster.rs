@@ -169,7 +169,7 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
     }
     let names: Vec<&str> = status.restoring.iter().map(TopicName::as_str).collect();
     let text = format!(
-        "{} restored and not on enough nodes yet, publishes fail: {}",
+        "{} from a restore or recovery and not on enough nodes yet, publishes fail: {}",
         topics(&names),
         listed(&names)
     );

@@ -183,10 +183,17 @@ impl TopicLeader {
             ReadResult::Fetch(Fetcher::Outbox, messages) => self.outbox.fetch_done(messages, dispatcher, shared)?,
             ReadResult::Fetch(Fetcher::Operation(operation), messages) => {
                 self.operations.fetch_done(operation, messages, dispatcher, shared);
+                self.operations.check_reads(operation, shared)?;
             }
             ReadResult::Keys(keys) => self.publishing.lookup_done(keys, dispatcher, shared)?,
-            ReadResult::Key { operation, row } => self.operations.lookup_done(operation, row, &shared.topic.state),
-            ReadResult::Search { operation, sifted } => self.operations.search_done(operation, sifted),
+            ReadResult::Key { operation, row } => {
+                self.operations.lookup_done(operation, row, &shared.topic.state);
+                self.operations.check_reads(operation, shared)?;
+            }
+            ReadResult::Search { operation, sifted } => {
+                self.operations.search_done(operation, sifted);
+                self.operations.check_reads(operation, shared)?;
+            }
             ReadResult::History { operation, traced } => self.operations.history_done(operation, traced),
         }
         ControlFlow::Continue(())

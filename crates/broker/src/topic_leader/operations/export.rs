@@ -40,9 +40,13 @@ impl Export {
         }
     }
 
+    pub(super) fn lasting_failure(&self) -> Option<String> {
+        self.failures.get(FAILURES_MAX as usize).cloned()
+    }
+
     pub(super) fn step(&mut self, operation: u64, leader: &Leader<'_>) -> Result<Next, Error> {
         let (state, ids) = (&leader.topic.state, &leader.context.ids);
-        if let Some(why) = self.failures.get(FAILURES_MAX as usize) {
+        if let Some(why) = self.lasting_failure() {
             return Err(unavailable(format!("the log cannot be read: {why}")));
         }
         if state.queue.kept().is_none() {

@@ -21,6 +21,7 @@ mod step;
 mod sweep;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use nsquorum_api::{Error, ErrorCode, Grouping, Read};
@@ -38,7 +39,7 @@ use self::groups::Failed;
 use self::search::Search;
 use self::step::{Leader, Next};
 use super::delivery::Dispatcher;
-use super::outputs::{Asker, Outputs};
+use super::outputs::{Asker, LeadershipEnd, Outputs};
 use super::pipeline::CommandResult;
 use super::reads::{FetchResult, HistoryRead, ReadError, ReaderJob, TextSearch};
 use super::shared::Shared;
@@ -86,6 +87,17 @@ impl Work {
             | Self::Export(_)
             | Self::History { .. }
             | Self::CheckWitness { .. } => None,
+        }
+    }
+
+    /// Why its reads keep failing. A single one also fails if the log moves under it.
+    fn lasting_failure(&mut self) -> Option<String> {
+        match self {
+            Self::Export(export) => export.lasting_failure(),
+            Self::Find(.., attempts) if attempts.len() > search::FAILURES_MAX as usize => {
+                attempts.last()?.as_ref().err().map(ReadError::to_string)
+            }
+            other => other.search()?.lasting_failure(),
         }
     }
 }
@@ -186,6 +198,14 @@ impl Operations {
         let asked = all.find(|asked| asked.number == number)?;
         asked.awaited = Awaited::Nothing;
         Some(&mut asked.work)
+    }
+
+    /// After a read of the request: reports the replica if the request keeps failing to read it.
+    pub(super) fn check_reads(&mut self, number: u64, shared: &mut Shared<'_>) -> ControlFlow<LeadershipEnd> {
+        match self.resume(number).and_then(Work::lasting_failure) {
+            Some(cause) => shared.unreadable(&cause),
+            None => ControlFlow::Continue(()),
+        }
     }
 
     pub(super) fn fetch_done(

@@ -140,8 +140,8 @@ impl Search {
         now: Monotonic,
     ) -> Result<Option<Next>, Error> {
         let (term, state) = (topic.term, &topic.state);
-        if self.failures.0 > FAILURES_MAX {
-            return Err(ErrorCode::Unavailable.because(format!("the log cannot be read: {}", self.failures.1)));
+        if let Some(why) = self.lasting_failure() {
+            return Err(ErrorCode::Unavailable.because(format!("the log cannot be read: {why}")));
         }
         if let Some(key) = &self.key {
             return Ok(Some(Next::Read(ReaderJob::LookUpKey {
@@ -300,6 +300,10 @@ impl Search {
             return MessageState::Dead;
         }
         state_of(seq, channel, topic, dispatcher, now)
+    }
+
+    pub(super) fn lasting_failure(&self) -> Option<String> {
+        (self.failures.0 > FAILURES_MAX).then(|| self.failures.1.clone())
     }
 
     fn fail(&mut self, why: &dyn std::fmt::Display) {

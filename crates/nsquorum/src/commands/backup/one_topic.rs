@@ -156,7 +156,7 @@ impl Restore<'_> {
         warnings.extend(lacks);
         warnings.extend(manifest.advice().map(str::to_owned));
         warnings.iter().for_each(|warning| complain(warning));
-        self.output.say(&contents(topic, &copy.unfinished));
+        self.output.say(&contents(topic, &copy.unfinished, copy.unclaimed));
         let as_of = manifest.as_of();
         if is_taken {
             self.output.say(&format!(
@@ -245,13 +245,18 @@ fn how_to_unpause(topic: &TopicName, channels: &[String], has_channels: bool) ->
 }
 
 /// Shows whether the backup is from before the mistake.
-fn contents(topic: &TopicName, unfinished: &BTreeMap<String, u64>) -> String {
-    if unfinished.is_empty() {
-        return format!("There, {topic} has no channel.");
-    }
-    let mut text = format!("There, the channels of {topic} have:");
+fn contents(topic: &TopicName, unfinished: &BTreeMap<String, u64>, unclaimed: u64) -> String {
+    let mut text = if unfinished.is_empty() {
+        format!("There, {topic} has no channel.")
+    } else {
+        format!("There, the channels of {topic} have:")
+    };
     for (channel, count) in unfinished {
         text += &format!("\n  {channel}: {}", counted(*count, "unfinished message"));
+    }
+    if unclaimed > 0 {
+        let messages = counted(unclaimed, "message");
+        text += &format!("\nIts first lasting channel gets {messages} that only ephemeral channels have seen.");
     }
     text
 }

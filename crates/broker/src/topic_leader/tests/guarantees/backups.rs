@@ -71,7 +71,9 @@ fn a_page_shows_what_has_expired_and_skips_nothing_that_is_damaged() {
     assert_eq!(page(&mut rig, PageStart::at(1)), Some((1, vec![4], 5)));
     assert_eq!(page(&mut rig, PageStart::at(2)), Some((2, vec![2], 5)));
     (rig.group.log.damaged_entry, rig.group.log.is_cached) = (Some(rig.last_applied()), false);
+    rig.roles.set_only_replica(true);
     assert_eq!(page(&mut rig, PageStart::at(4)), None);
+    assert_eq!(rig.unreadable, 1);
 }
 
 #[test]
