@@ -165,6 +165,8 @@ pub enum ErrorCode {
     UploadNotFound,
     /// The upload is damaged, or shorter or longer than announced. It is discarded.
     InvalidUpload,
+    /// The request names another cluster than the node's.
+    OtherCluster,
     /// Any other code: of a later release, or one of nsqd.
     #[serde(other)]
     Other,
@@ -209,6 +211,7 @@ impl ErrorCode {
             | Self::TopicExists
             | Self::IdsInUse
             | Self::TopicHasSettings => 409,
+            Self::OtherCluster => 421,
             Self::KeyReused => 422,
             Self::BodyTooBig | Self::MsgTooBig => 413,
             Self::MsgEmpty | Self::InvalidDefer => 400,

@@ -58,5 +58,14 @@ pub const NOT_LEADER_HEADER: &str = "x-nsq-not-leader";
 /// Header of a request that a client sends to this node only to find a topic's leader. A forwarding node refuses it.
 pub const SEEKS_LEADER_HEADER: &str = "x-nsq-seeks-leader";
 
+/// Header of the libraries' requests and of their answers: the client's cluster, and the node's.
+pub const CLUSTER_HEADER: &str = "x-nsq-cluster";
+
+/// Header of a request whose client has found other clusters at all addresses that its own had.
+pub const CLUSTER_GONE_HEADER: &str = "x-nsq-cluster-gone";
+
+/// Headers of a request to `/publish`, each with the message header that it becomes.
+pub const TRACE_HEADERS: [(&str, &str); 2] = [("x-nsq-traceparent", "traceparent"), ("x-nsq-tracestate", "tracestate")];
+
 /// Header of a request to `/pub`: a dedup key.
 pub const IDEMPOTENCY_KEY_HEADER: &str = "idempotency-key";

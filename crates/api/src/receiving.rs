@@ -29,6 +29,10 @@ pub const POLL_HEADER: &str = "X-NSQ-Poll";
 pub const UNANSWERED_HEADER: &str = "X-NSQ-Unanswered";
 /// The most ids in that header.
 pub const UNANSWERED_MAX: usize = 32;
+/// The header of `/receive` and `/settle` with which no item refuses another.
+pub const EACH_ITEM_HEADER: &str = "X-NSQ-Each-Item";
+/// The header of a request to `/receive` whose worker has no free handler.
+pub const AHEAD_HEADER: &str = "X-NSQ-Ahead";
 /// Below the 30 s after which common clients and proxies give up.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
@@ -135,6 +139,10 @@ pub struct Received {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub cut: Vec<CutDuration>,
+    /// As from `/settle`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub notes: Vec<ItemNote>,
 }
 
 /// A message that the caller holds until it settles it, or its lease ends.
@@ -171,7 +179,7 @@ pub struct ReceivedMessage {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Settle {
-    /// At most 100. One that is invalid refuses all.
+    /// At most 100. One that is invalid refuses all, unless the request has `X-NSQ-Each-Item`.
     pub items: Vec<SettleItem>,
 }
 
@@ -240,7 +248,7 @@ pub enum SettleAction {
 as_word!(SettleAction);
 
 /// The answer of `/settle`.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct Settled {
     /// One for each item.
     pub results: Vec<SettleResult>,
@@ -248,6 +256,19 @@ pub struct Settled {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub cut: Vec<CutDuration>,
+    /// With `X-NSQ-Each-Item`: what a worker should log. Absent if there is nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub notes: Vec<ItemNote>,
+}
+
+/// Says how an item has not gone as it asked.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ItemNote {
+    /// The item's place in `items`, from 0.
+    pub item: usize,
+    /// For people. The words may change.
+    pub text: String,
 }
 
 /// A `delay` or `lease` that a limit has cut.
@@ -259,7 +280,7 @@ pub struct CutDuration {
     pub seconds: f64,
 }
 
-/// What came of an item.
+/// What came of an item. Without `X-NSQ-Each-Item` it is `done` or `lost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SettleResult {
@@ -267,5 +288,11 @@ pub enum SettleResult {
     Done,
     /// The receipt's delivery does not hold the message any more.
     Lost,
+    /// The item is invalid, and has changed nothing.
+    Refused,
+    /// A `bury` has become a `retry`, because the channel has no `max_attempts`.
+    Retried,
+    /// A `retry` or `later` took effect, but the log has no room for it. A next leader delivers the message at once.
+    Unstored,
 }
 as_word!(SettleResult);

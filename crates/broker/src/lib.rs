@@ -52,7 +52,7 @@ mod wire;
 
 pub use consuming::leases::{
     Delivery, DeliveryToken, Emptied, LeaseEvent, LeaseOutcome, LeaseStep, LeaseTable, NotHeld, OrphanedLeases,
-    Settled, Settlement,
+    Settled, Settlement, Shortfall,
 };
 pub use discovery::hosted_topics::HostedTopics;
 pub use discovery::known_channels::ChannelSource;

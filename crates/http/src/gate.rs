@@ -7,7 +7,7 @@ use nsquorum_api::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SetOnce};
 
-use crate::{Query, Reply, Request, Response, Service, StatusCode};
+use crate::{Prospect, Query, Reply, Request, Response, Service, StatusCode};
 
 /// How long a request waits for the service. Longer than a usual start takes, and shorter than the five seconds after
 /// which NSQ's tools give up: they get to read why.
@@ -97,11 +97,10 @@ impl<S: Service> Service for Gate<S> {
             None => {
                 let refusal =
                     ErrorCode::Recovering.because(why().map_or("the node is starting".into(), |(why, _)| why));
-                Reply::Refusal(
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    serde_json::to_vec(&refusal).unwrap_or_default(),
-                )
-                .into_response()
+                let body = serde_json::to_vec(&refusal).unwrap_or_default();
+                let mut response = Reply::Refusal(StatusCode::SERVICE_UNAVAILABLE, body).into_response();
+                Prospect::Elsewhere.add_to(&mut response);
+                response
             }
         }
     }

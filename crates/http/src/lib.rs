@@ -22,6 +22,7 @@ mod gate;
 mod handshake;
 mod nsqadmin;
 mod places;
+mod prospect;
 mod remote;
 mod reply;
 mod requests;
@@ -47,6 +48,7 @@ pub use nsqadmin::{PossibleTombstone, is_from_nsqadmin};
 pub use nsquorum_api::Effect;
 pub use nsquorum_protocol::{InvalidQuery, Query};
 pub use places::{ClientMachine, Place};
+pub use prospect::Prospect;
 pub use remote::RemoteClient;
 pub use reply::{HttpError, Reply, RoutedReply};
 #[cfg(any(test, fuzzing))]

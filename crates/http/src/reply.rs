@@ -6,7 +6,7 @@ use hyper::header::{ALLOW, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue, LO
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 
-use crate::{Request, Resolution, Response};
+use crate::{Prospect, Request, Resolution, Response};
 
 const NSQ_CONTENT_TYPE: HeaderName = HeaderName::from_static("x-nsq-content-type");
 const JSON: &str = "application/json; charset=utf-8";
@@ -23,47 +23,43 @@ pub struct HttpError {
     pub status: StatusCode,
     /// nsqd's code, such as `MISSING_ARG_TOPIC`.
     pub code: &'static str,
+    /// For a publish whose outcome is known.
+    pub prospect: Option<Prospect>,
 }
 
 impl HttpError {
+    /// Any status with a code.
+    pub const fn new(status: StatusCode, code: &'static str) -> Self {
+        Self {
+            status,
+            code,
+            prospect: None,
+        }
+    }
+
     /// 400 with a code.
     pub const fn bad_request(code: &'static str) -> Self {
-        Self {
-            status: StatusCode::BAD_REQUEST,
-            code,
-        }
+        Self::new(StatusCode::BAD_REQUEST, code)
     }
 
     /// 404 with a code.
     pub const fn not_found(code: &'static str) -> Self {
-        Self {
-            status: StatusCode::NOT_FOUND,
-            code,
-        }
+        Self::new(StatusCode::NOT_FOUND, code)
     }
 
     /// 413 with a code.
     pub const fn too_large(code: &'static str) -> Self {
-        Self {
-            status: StatusCode::PAYLOAD_TOO_LARGE,
-            code,
-        }
+        Self::new(StatusCode::PAYLOAD_TOO_LARGE, code)
     }
 
     /// 500 with a code.
     pub const fn internal(code: &'static str) -> Self {
-        Self {
-            status: StatusCode::INTERNAL_SERVER_ERROR,
-            code,
-        }
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, code)
     }
 
     /// 503 with a code: the same request may succeed later.
     pub const fn unavailable(code: &'static str) -> Self {
-        Self {
-            status: StatusCode::SERVICE_UNAVAILABLE,
-            code,
-        }
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, code)
     }
 }
 
@@ -137,6 +133,9 @@ impl HttpError {
     pub fn into_response(self) -> Response {
         let body = format!("{{\"message\":\"{}\"}}", self.code);
         let mut response = nsq(response(self.status, Some(JSON), body.into()));
+        if let Some(prospect) = self.prospect {
+            prospect.add_to(&mut response);
+        }
         if self == Self::TIMED_OUT {
             response
                 .headers_mut()
@@ -164,10 +163,7 @@ impl RoutedReply {
             }
             Resolution::Options(allow) => with_allow(response(StatusCode::OK, None, Bytes::new()), &allow),
             Resolution::MethodNotAllowed(allow) => {
-                let error = HttpError {
-                    status: StatusCode::METHOD_NOT_ALLOWED,
-                    code: "METHOD_NOT_ALLOWED",
-                };
+                let error = HttpError::new(StatusCode::METHOD_NOT_ALLOWED, "METHOD_NOT_ALLOWED");
                 with_allow(error.into_response(), &allow)
             }
             Resolution::Malformed => refused_by_go(StatusCode::BAD_REQUEST, "400 Bad Request"),

@@ -12,7 +12,7 @@
 use bytes::{Buf as _, Bytes};
 use sha2::{Digest as _, Sha256};
 
-use crate::{Call, GivenKeys, InvalidKeys, Limits};
+use crate::{Call, GivenKeys, Headers, InvalidKeys, Limits};
 
 /// What a message takes in a call beside its keys, headers and body.
 const FRAME_BYTES: usize = 12;
@@ -143,6 +143,29 @@ impl CallBody {
         };
         Ok(Self { given, messages })
     }
+
+    /// Gives the messages a trace context. It is left out where it would make the call invalid.
+    pub fn add_trace_context(&mut self, context: &Headers) {
+        let count = self.messages.len();
+        let added_bytes = context.bytes_for(count);
+        if context.is_empty() || self.given.header_bytes(count) + added_bytes > Headers::BATCH_BYTES_MAX {
+            return;
+        }
+        if self.given.each.is_empty() {
+            self.given.headers = with_trace_context(&self.given.headers, context);
+        }
+        for given in &mut self.given.each {
+            given.headers = with_trace_context(&given.headers, context);
+        }
+    }
+}
+
+/// A message's headers with a trace context, if they have none and there is room.
+fn with_trace_context(own: &Headers, context: &Headers) -> Headers {
+    if own.pairs().any(|(name, _)| TRACE_HEADERS.contains(&name)) {
+        return own.clone();
+    }
+    Headers::new(own.pairs().chain(context.pairs())).unwrap_or_else(|_| own.clone())
 }
 
 fn given_keys(texts: &[Bytes]) -> Result<GivenKeys, InvalidCall> {
@@ -198,6 +221,30 @@ mod tests {
             refusal(&[("", "one"), ("colour=red", "two")]),
             InvalidCall::Keys(2, InvalidKeys::Unknown)
         );
+    }
+
+    #[test]
+    fn a_trace_context_goes_to_the_messages_that_have_none_and_have_room() {
+        let context = Headers::new([(&b"traceparent"[..], &b"call"[..])]).unwrap();
+        let parents = |messages: &[(&str, &str)]| {
+            let mut call = parse(encoded(messages)).unwrap();
+            call.add_trace_context(&context);
+            assert!(call.given.header_bytes(messages.len()) <= Headers::BATCH_BYTES_MAX);
+            let parent = |index| call.given.of_message(index).headers.to_map().remove("traceparent");
+            Vec::from_iter((0..messages.len()).map(|index| parent(index).unwrap_or_default()))
+        };
+        let full = format!("header.a={}", "x".repeat(2040));
+        let mixed = [
+            "",
+            "header.a=1",
+            "header.TraceParent=own",
+            "header.tracestate=own",
+            &full,
+        ];
+        assert_eq!(parents(&mixed.map(|keys| (keys, "m"))), ["call", "call", "own", "", ""]);
+        assert_eq!(parents(&[("header.a=1", "m"); 2]), ["call", "call"]);
+        let large = format!("header.a={}", "x".repeat(2000));
+        assert_eq!(parents(&vec![(&*large, "m"); 2080])[0], "");
     }
 
     #[test]

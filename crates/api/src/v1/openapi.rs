@@ -13,8 +13,8 @@ use super::queries::Sort;
 use super::routes::Route;
 use crate::error::Error;
 use crate::receiving::{
-    ChannelQuery, FAILURE, FailureQuery, POLL_HEADER, RECEIVE, ReceiveQuery, Received, SETTLE, Settle, Settled,
-    UNANSWERED_HEADER,
+    AHEAD_HEADER, ChannelQuery, EACH_ITEM_HEADER, FAILURE, FailureQuery, POLL_HEADER, RECEIVE, ReceiveQuery, Received,
+    SETTLE, Settle, Settled, UNANSWERED_HEADER,
 };
 
 #[derive(IntoParams)]
@@ -93,7 +93,7 @@ impl Description {
         ] {
             let in_query = [ChannelQuery::into_params(place), further].concat();
             let mut parameters = Vec::from_iter(in_query.iter().map(|parameter| json!(parameter)));
-            parameters.extend(poll_headers(path));
+            parameters.extend(worker_headers(path));
             let mut operation = json!({"operationId": name, "parameters": parameters});
             operation["responses"] = responses(&answer, &error);
             operation["requestBody"] = json!({"required": path != RECEIVE, "content": body});
@@ -102,8 +102,8 @@ impl Description {
     }
 }
 
-/// The headers with ids of polls that a route takes.
-fn poll_headers(path: &str) -> Vec<serde_json::Value> {
+/// The headers that a route for workers takes.
+fn worker_headers(path: &str) -> Vec<serde_json::Value> {
     let header = |name: &str, description: &str| json!({"name": name, "in": "header", "description": description, "required": false, "schema": {"type": "string"}});
     let poll = header(
         POLL_HEADER,
@@ -113,9 +113,11 @@ fn poll_headers(path: &str) -> Vec<serde_json::Value> {
         UNANSWERED_HEADER,
         "The ids of up to 32 polls whose answers were lost, with commas between them. Their messages return.",
     );
+    let each_item = header(EACH_ITEM_HEADER, "`true`: no item refuses another.");
+    let ahead = header(AHEAD_HEADER, "`true`: no handler is free, so no last attempt comes.");
     match path {
-        RECEIVE => vec![poll, unanswered],
-        SETTLE => vec![unanswered],
+        RECEIVE => vec![poll, unanswered, each_item, ahead],
+        SETTLE => vec![unanswered, each_item],
         _ => Vec::new(),
     }
 }

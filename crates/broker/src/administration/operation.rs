@@ -37,14 +37,22 @@ pub(crate) enum Operation {
 /// What a consumer says over HTTP. It is answered by [`Answer::Settled`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Consumption {
-    Settle {
-        items: Vec<Settlement>,
-        /// They are finishes of a worker that has found no message, so they may wait for the next entry.
-        may_linger: bool,
-    },
+    Settle(Settling),
     NoteFailure(Id, String),
     /// The worker has not got the answers of these polls, so their messages return.
     Unanswered(Vec<PollId>),
+}
+
+/// Steps of leases.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Settling {
+    pub(crate) items: Vec<Settlement>,
+    /// They are finishes of a worker that has found no message, so they may wait for the next entry.
+    pub(crate) may_linger: bool,
+    /// An item with a shortfall takes effect as far as it can. Otherwise it refuses all items.
+    pub(crate) is_itemized: bool,
+    /// The poll that is about to be answered.
+    pub(crate) poll: Option<PollId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +75,7 @@ pub(crate) type OperationResult = Result<Answer, Error>;
 impl Consumption {
     pub(crate) fn items(&self) -> usize {
         match self {
-            Self::Settle { items, .. } => items.len().max(1),
+            Self::Settle(Settling { items, .. }) => items.len().max(1),
             Self::NoteFailure(..) | Self::Unanswered(_) => 1,
         }
     }
@@ -75,7 +83,7 @@ impl Consumption {
     /// Whether it only begins or extends leases.
     pub(crate) fn only_holds(&self) -> bool {
         let holds = |item: &Settlement| matches!(item.step, LeaseStep::Begin { .. } | LeaseStep::Extend(_));
-        matches!(self, Self::Settle { items, .. } if items.iter().all(holds))
+        matches!(self, Self::Settle(Settling { items, .. }) if items.iter().all(holds))
     }
 }
 
@@ -84,7 +92,7 @@ impl Operation {
         match self {
             Self::Change(_, options) => !options.dry_run,
             // Repeated, a retry or a bury that took effect would be called lost.
-            Self::Consume(_, Consumption::Settle { items, .. }) => items
+            Self::Consume(_, Consumption::Settle(Settling { items, .. })) => items
                 .iter()
                 .any(|item| matches!(item.step, LeaseStep::End(outcome) if outcome != LeaseOutcome::Finished)),
             _ => false,

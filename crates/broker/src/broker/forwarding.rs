@@ -7,7 +7,7 @@ use std::time::Duration;
 use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_api::host_report::Restores;
 use nsquorum_api::{Error, ErrorCode, TopicChange};
-use nsquorum_ids::{ClusterId, Gap};
+use nsquorum_ids::{ClusterId, ClusterIdentity, Gap};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{CopyLimits, RunId};
 use tokio::sync::oneshot;
@@ -83,6 +83,14 @@ impl Broker {
     /// Whether this is a forwarding node.
     pub fn forwards(&self) -> bool {
         self.host().is_some()
+    }
+
+    /// The cluster that gets this node's messages: its own, whose `id` that is, or the one that it forwards to.
+    pub fn cluster_for_clients(&self, id: ClusterId) -> Option<ClusterIdentity> {
+        if self.forwards() {
+            return self.cluster().followed_cluster();
+        }
+        Some(self.cluster().cluster_identity(id))
     }
 
     /// Refuses what only the cluster does, if this is a forwarding node.

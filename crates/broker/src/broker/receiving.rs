@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::Broker;
 use super::leaders::{ADMIN_TIMEOUT, misunderstood};
 use super::subscription_handle::Subscription;
-use crate::administration::operation::{Answer, Consumption, Operation};
+use crate::administration::operation::{Answer, Consumption, Operation, Settling};
 use crate::administration::refusals::{no_topic, unavailable};
 use crate::consuming::client_description::ClientDescription;
 use crate::consuming::leases::{
@@ -47,6 +47,10 @@ pub struct Poll {
     /// What the worker has done with earlier messages. It shares an entry with the new leases. A poll that has any
     /// does not wait for messages.
     pub settlements: Vec<Settlement>,
+    /// As for [`Broker::settle`].
+    pub is_itemized: bool,
+    /// Whether its worker has no free handler.
+    pub is_ahead: bool,
 }
 
 /// What a poll has got.
@@ -122,9 +126,12 @@ impl Subscribed {
                 break;
             }
             // A library names its polls, and may be fetching ahead. Its crash would bury every last attempt it holds.
-            let ends_answer = poll.id.is_some() && delivery.allows_prefetch && delivery.is_last_attempt;
+            let comes_alone = poll.id.is_some() && delivery.allows_prefetch && delivery.is_last_attempt;
+            if delivery.is_last_attempt && poll.is_ahead || comes_alone && !gathered.is_empty() {
+                break;
+            }
             gathered.push(delivery);
-            if ends_answer {
+            if comes_alone {
                 break;
             }
         }
@@ -186,7 +193,7 @@ impl Broker {
             return Ok(subscription);
         }
         // This finds the true cause, or a topic that was just created through another node.
-        self.settle(topic, channel, Vec::new()).await?;
+        self.settle(topic, channel, Vec::new(), false).await?;
         subscribe().await.map_err(|_| no_leader())?.map_err(unavailable)
     }
 
@@ -216,10 +223,13 @@ impl Broker {
         }
         // Also without deliveries: "no messages" is true only of a channel that exists and has a leader.
         let is_finish = |item: &Settlement| item.step == LeaseStep::End(LeaseOutcome::Finished);
-        let may_linger = !items.is_empty() && items.iter().all(is_finish);
-        let results = self
-            .consume(topic, channel, Consumption::Settle { items, may_linger })
-            .await?;
+        let settling = Settling {
+            may_linger: !items.is_empty() && items.iter().all(is_finish),
+            items,
+            is_itemized: poll.is_itemized,
+            poll: poll.id,
+        };
+        let results = self.consume(topic, channel, Consumption::Settle(settling)).await?;
         let (settled, begun) = results
             .split_at_checked(poll.settlements.len())
             .ok_or_else(misunderstood)?;
@@ -254,16 +264,21 @@ impl Broker {
         Ok(())
     }
 
-    /// Says of each item whether it is done. The end of a lease is then on a majority's disks.
+    /// Says of each item whether it is done. The end of a lease is then on a majority's disks, unless the item has a
+    /// shortfall. If the request is not itemized, a shortfall refuses it.
     pub async fn settle(
         &self,
         topic: &TopicName,
         channel: &ChannelName,
         items: Vec<Settlement>,
+        is_itemized: bool,
     ) -> Result<Vec<Settled>, Error> {
-        let may_linger = false;
-        self.consume(topic, channel, Consumption::Settle { items, may_linger })
-            .await
+        let settling = Settling {
+            items,
+            is_itemized,
+            ..Settling::default()
+        };
+        self.consume(topic, channel, Consumption::Settle(settling)).await
     }
 
     /// Attaches a reason to an unfinished message, and resolves when a majority has it.

@@ -21,24 +21,25 @@ use super::parts::{
     channel_name, event_from_wire, event_to_wire, gap_from_wire, gap_to_wire, mark_to_wire, witness_to_wire,
 };
 use crate::administration::message_history::TraceRequest;
-use crate::administration::operation::{Answer, Consumption, Operation, OperationResult};
+use crate::administration::operation::{Answer, Consumption, Operation, OperationResult, Settling};
 use crate::administration::sifting::{SearchPlace, Sifted};
-use crate::consuming::leases::{LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
+use crate::consuming::leases::{LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement, Shortfall};
 
 pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
     match operation {
         Operation::Barrier => Asked::Barrier(Nothing {}),
-        Operation::Consume(channel, Consumption::Settle { items, may_linger }) => Asked::Settle(messages::Settle {
+        Operation::Consume(channel, Consumption::Settle(settling)) => Asked::Settle(messages::Settle {
             channel: channel.to_string(),
-            items: items.iter().map(settlement_to_wire).collect(),
+            items: settling.items.iter().map(settlement_to_wire).collect(),
             unanswered: Vec::new(),
-            may_linger: *may_linger,
+            may_linger: settling.may_linger,
+            is_itemized: settling.is_itemized,
+            poll: settling.poll.map_or(0, PollId::get),
         }),
         Operation::Consume(channel, Consumption::Unanswered(polls)) => Asked::Settle(messages::Settle {
             channel: channel.to_string(),
-            items: Vec::new(),
             unanswered: polls.iter().map(|poll| poll.get()).collect(),
-            may_linger: false,
+            ..messages::Settle::default()
         }),
         Operation::Consume(channel, Consumption::NoteFailure(id, reason)) => {
             Asked::NoteFailure(messages::NoteFailure {
@@ -129,18 +130,32 @@ fn settlement_to_wire(item: &Settlement) -> messages::Settlement {
 
 fn settled_to_wire(items: &[Settled]) -> messages::Settled {
     let granted_ms = |item: &Settled| item.granted.map_or(0, |granted| (granted.as_millis() as u64).max(1));
+    let places_of = |shortfall: Shortfall| {
+        let found = (0..).zip(items).filter(|(_, item)| item.shortfall == Some(shortfall));
+        found.map(|(place, _)| place).collect()
+    };
     messages::Settled {
         done: items.iter().map(|item| item.is_done).collect(),
         granted_ms: items.iter().map(granted_ms).collect(),
+        not_buried: places_of(Shortfall::NotBuried),
+        not_stored: places_of(Shortfall::NotStored),
     }
 }
 
 fn settled_from_wire(settled: &messages::Settled) -> Vec<Settled> {
     let item = |(place, is_done): (usize, &bool)| {
         let granted_ms = settled.granted_ms.get(place).copied().filter(|ms| *ms > 0);
+        let shortfall = if settled.not_buried.contains(&(place as u64)) {
+            Some(Shortfall::NotBuried)
+        } else if settled.not_stored.contains(&(place as u64)) {
+            Some(Shortfall::NotStored)
+        } else {
+            None
+        };
         Settled {
             is_done: *is_done,
             granted: granted_ms.map(Duration::from_millis),
+            shortfall,
         }
     };
     settled.done.iter().enumerate().map(item).collect()
@@ -179,9 +194,13 @@ pub(super) fn settle_from_wire(settle: messages::Settle) -> Result<Operation, Wi
             reason: item.reason,
         })
     });
-    let items = items.collect::<Result<_, WireError>>()?;
-    let may_linger = settle.may_linger;
-    Ok(Operation::Consume(channel, Consumption::Settle { items, may_linger }))
+    let settling = Settling {
+        items: items.collect::<Result<_, WireError>>()?,
+        may_linger: settle.may_linger,
+        is_itemized: settle.is_itemized,
+        poll: PollId::new(settle.poll),
+    };
+    Ok(Operation::Consume(channel, Consumption::Settle(settling)))
 }
 
 fn kind_to_wire(change: TopicChange) -> Kind {

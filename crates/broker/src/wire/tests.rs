@@ -17,7 +17,7 @@ use super::{
     Asked, Association, Claim, FrameOrder, Framed, FromLeader, Header, OverduePublish, PublishFrame, Question, Reply,
     Subscriber, ToLeader, TopicFrame,
 };
-use crate::administration::operation::{Answer, Consumption, Operation};
+use crate::administration::operation::{Answer, Consumption, Operation, Settling};
 use crate::administration::operation_text;
 use crate::consuming::client_description::ClientDescription;
 use crate::consuming::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settlement};
@@ -215,10 +215,12 @@ fn later_operations() -> [Operation; 7] {
     [
         Operation::Consume(
             name("a"),
-            Consumption::Settle {
+            Consumption::Settle(Settling {
                 items: items.into(),
                 may_linger: true,
-            },
+                is_itemized: true,
+                poll: nsquorum_topic::PollId::new(9),
+            }),
         ),
         Operation::Consume(name("a"), Consumption::NoteFailure(Id(7), "why".into())),
         Operation::Consume(
@@ -464,6 +466,14 @@ fn every_from_leader() -> Vec<FromLeader> {
         Reply::Operation(Ok(Answer::Settled(vec![
             crate::Settled::LOST,
             crate::Settled::DONE,
+            crate::Settled {
+                shortfall: Some(crate::Shortfall::NotBuried),
+                ..crate::Settled::DONE
+            },
+            crate::Settled {
+                shortfall: Some(crate::Shortfall::NotStored),
+                ..crate::Settled::DONE
+            },
             crate::Settled::granting(Duration::from_secs(2)),
         ]))),
         Reply::Channels(vec![name("a"), name("b")]),

@@ -1,6 +1,7 @@
 //! nsqd's HTTP server.
 
 mod bodies;
+mod client_cluster;
 mod clients;
 mod configuration;
 mod debugging;
@@ -16,11 +17,13 @@ mod publish_call;
 mod receipt;
 mod receiving;
 mod routes;
+mod settle_items;
 mod stats;
 mod stats_json;
 mod stats_text;
 mod tombstones;
 mod topic_metrics;
+mod worker_advice;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -29,21 +32,23 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hyper::header::HeaderValue;
 use metrics_exporter_prometheus::PrometheusHandle;
-use nsquorum_access::Target;
+use nsquorum_access::{Refusal, Target};
 use nsquorum_admin::{Admin, Backups, query, refusal};
 use nsquorum_api::export::{Page, PageStart};
 use nsquorum_api::v1::Route;
 use nsquorum_api::{DUPLICATE_HEADER, Effect, MESSAGE_ID_HEADER, NOT_LEADER_HEADER, Parameters, SEEKS_LEADER_HEADER};
 use nsquorum_broker::{Broker, ClientDescription, FORWARDER_AGENT, Health, NodeDescription};
 use nsquorum_http::{
-    AuditEntry, Gate, HttpError, Method, Port, Reply, Request, Resolution, Response, RouteOfNsq, RoutedReply, Service,
-    StatusCode, StopSignal, client_of, names_in, refusal_response, team_of,
+    AuditEntry, Gate, HttpError, Method, Port, Prospect, Reply, Request, Resolution, Response, RouteOfNsq, RoutedReply,
+    Service, StatusCode, StopSignal, client_of, names_in, refusal_response, team_of,
 };
 use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
 use tokio::sync::Semaphore;
 
+use self::client_cluster::{check_cluster, name_cluster};
 use self::tombstones::TombstoneWatch;
+use self::worker_advice::with_advice;
 use crate::config::FrontendConfig;
 use crate::metrics::FrontendMetrics;
 use crate::registry::ConnectionRegistry;
@@ -193,6 +198,11 @@ impl HttpFrontend {
             _ => None,
         };
         let with_detail = |error| Ok(refusal(&error));
+        if let Some(own) = self.broker.cluster_for_clients(self.admin.cluster)
+            && let Err(error) = check_cluster(request, own)
+        {
+            return with_detail(error);
+        }
         // Its `OK` means one disk, which a client accepts only when the cluster does not answer.
         if request.headers().contains_key(SEEKS_LEADER_HEADER)
             && let Err(error) = self.broker.refuse_if_forwarding()
@@ -276,13 +286,18 @@ impl HttpFrontend {
     }
 
     /// Whether a message's request would cost less at another node.
-    fn is_led_elsewhere(&self, endpoint: Endpoint, topic: Option<&str>) -> bool {
-        let is_for_messages = matches!(
-            endpoint,
-            Endpoint::Pub | Endpoint::Mpub | Endpoint::Publish | Endpoint::Receive | Endpoint::Settle
-        );
-        let topic = topic.filter(|_| is_for_messages).and_then(|topic| topic.parse().ok());
+    fn is_led_elsewhere(&self, topic: Option<&str>) -> bool {
+        let topic = topic.and_then(|topic| topic.parse().ok());
         topic.is_some_and(|topic| self.broker.cluster().is_led_elsewhere(&topic))
+    }
+
+    /// Adds the headers by which a producer or worker chooses its next node.
+    fn add_directions(&self, response: &mut Response, topic: Option<&str>) {
+        Prospect::Unknown.add_to(response);
+        if response.status().is_success() && self.is_led_elsewhere(topic) {
+            let value = HeaderValue::from_static("true");
+            response.headers_mut().insert(NOT_LEADER_HEADER, value);
+        }
     }
 
     /// A node that lets no client in is not healthy, however well its topics are.
@@ -365,6 +380,7 @@ impl Service for HttpFrontend {
             .await
         {
             Ok(permit) => permit,
+            Err(denial) if endpoint == Endpoint::Receive => return denial_of_worker(&denial, Target::from(&names)),
             Err(refusal) => return refusal_response(&refusal),
         };
         let changes_setting = endpoint == Endpoint::Setting(SettingAction::Change);
@@ -383,15 +399,33 @@ impl Service for HttpFrontend {
         };
         let mut response = answer.map_or_else(HttpError::into_response, Reply::into_response);
         let status = response.status();
-        if status.is_success() && self.is_led_elsewhere(endpoint, names.topic.as_deref()) {
-            let value = HeaderValue::from_static("true");
-            response.headers_mut().insert(NOT_LEADER_HEADER, value);
+        let is_of_libraries = matches!(endpoint, Endpoint::Publish | Endpoint::Receive | Endpoint::Settle);
+        if is_of_libraries || matches!(endpoint, Endpoint::Pub | Endpoint::Mpub) {
+            self.add_directions(&mut response, names.topic.as_deref());
+        }
+        if is_of_libraries
+            && status != StatusCode::MISDIRECTED_REQUEST
+            && let Some(own) = self.broker.cluster_for_clients(self.admin.cluster)
+        {
+            name_cluster(&mut response, own);
         }
         permit
             .answered(status, if status.is_success() { effect } else { None })
             .await;
         response
     }
+}
+
+/// A denial with status 401 says which token the worker needs.
+fn denial_of_worker(denial: &Refusal, target: Target<'_>) -> Response {
+    let mut response = refusal_response(denial);
+    if let Some((topic, channel)) = target.topic.zip(target.channel)
+        && response.status() == StatusCode::UNAUTHORIZED
+    {
+        let error = with_advice(denial.code().because(denial), topic, channel);
+        *response.body_mut() = refusal(&error).into_response().into_body();
+    }
+    response
 }
 
 fn address_of(request: &Request) -> IpAddr {

@@ -17,7 +17,7 @@ use nsquorum_broker::{
     publish_bytes,
 };
 use nsquorum_environment::run_long;
-use nsquorum_http::{AuditEntry, BodyError, HttpError, Reply, Request, StatusCode, abandoned, account_of};
+use nsquorum_http::{AuditEntry, BodyError, HttpError, Prospect, Reply, Request, StatusCode, abandoned, account_of};
 use nsquorum_protocol::{
     Call, ChannelName, GivenKeys, Headers, InvalidKeys, MpubBodyError, TopicName, mpub_binary, mpub_count, mpub_text,
 };
@@ -359,7 +359,7 @@ impl HttpFrontend {
 /// Mostly 503: the same request may succeed later. Tools look at the status; the code tells people why.
 pub(super) fn publish_error(error: PublishError) -> HttpResult {
     let refused = |code: ErrorCode| Ok(refusal(&code.because(&error)));
-    Err(HttpError::unavailable(match *error.cause() {
+    let (code, prospect) = match *error.cause() {
         PublishError::Key(why) => return refused(key_code(why)),
         PublishError::KeyReusedWithin => return refused(ErrorCode::KeyReused),
         PublishError::KeyReused(id) => {
@@ -378,25 +378,35 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
         PublishError::AuditTopic => return refused(ErrorCode::AuditTopic),
         PublishError::ChannelNotFound => return Err(HttpError::not_found("CHANNEL_NOT_FOUND")),
         PublishError::TopicNotFound => return Err(HttpError::not_found("TOPIC_NOT_FOUND")),
-        PublishError::TopicFull => return refused(ErrorCode::TopicFull),
+        PublishError::TopicFull => {
+            let reply = refusal(&ErrorCode::TopicFull.because(&error));
+            let headers = Prospect::Later.headers().map(|(name, value)| (name, value.to_owned()));
+            return Ok(Reply::WithHeaders(reply.into(), headers.into()));
+        }
         PublishError::DeferTooLong => return refused(ErrorCode::InvalidDefer),
         PublishError::InBatch(_) => return Err(HttpError::internal("INTERNAL_ERROR")),
         PublishError::RunBusy => return refused(ErrorCode::Unavailable),
-        PublishError::TooManyTopics => "TOO_MANY_TOPICS",
-        PublishError::TooManyNewTopics => "TOO_MANY_NEW_TOPICS",
-        PublishError::NoMemoryForTopic => "NO_MEMORY_FOR_TOPIC",
-        PublishError::TopicPaused => "TOPIC_PAUSED",
-        PublishError::TopicDeleted | PublishError::EndedHere | PublishError::BehindRefusal => "EXITING",
-        PublishError::DiskFull => "DISK_FULL",
-        PublishError::Restoring => "RESTORING",
-        PublishError::Stopped => "TOPIC_STOPPED",
-        PublishError::TooManyDeferred => "TOO_MANY_DEFERRED",
-        PublishError::TooManyGivenUp => "TOO_MANY_GIVEN_UP",
-        PublishError::DuplicateInFlight(_) => "DUPLICATE_IN_FLIGHT",
-        PublishError::CallForgotten => "CALL_FORGOTTEN",
+        PublishError::TooManyTopics => ("TOO_MANY_TOPICS", Prospect::Later),
+        PublishError::TooManyNewTopics => ("TOO_MANY_NEW_TOPICS", Prospect::Elsewhere),
+        PublishError::NoMemoryForTopic => ("NO_MEMORY_FOR_TOPIC", Prospect::Elsewhere),
+        PublishError::TopicPaused => ("TOPIC_PAUSED", Prospect::Later),
+        PublishError::TopicDeleted | PublishError::EndedHere | PublishError::BehindRefusal => {
+            ("EXITING", Prospect::Unknown)
+        }
+        PublishError::DiskFull => ("DISK_FULL", Prospect::Elsewhere),
+        PublishError::Restoring => ("RESTORING", Prospect::Elsewhere),
+        PublishError::Stopped => ("TOPIC_STOPPED", Prospect::Elsewhere),
+        PublishError::TooManyDeferred => ("TOO_MANY_DEFERRED", Prospect::Later),
+        PublishError::TooManyGivenUp => ("TOO_MANY_GIVEN_UP", Prospect::Later),
+        PublishError::DuplicateInFlight(_) => ("DUPLICATE_IN_FLIGHT", Prospect::Later),
+        PublishError::CallForgotten => ("CALL_FORGOTTEN", Prospect::Never),
         PublishError::TimedOut | PublishError::Shed => return Err(HttpError::TIMED_OUT),
-        PublishError::Quarantined => "QUARANTINED",
-    }))
+        PublishError::Quarantined => ("QUARANTINED", Prospect::Unknown),
+    };
+    Err(HttpError {
+        prospect: Some(prospect),
+        ..HttpError::unavailable(code)
+    })
 }
 
 pub(super) const fn key_code(why: KeyError) -> ErrorCode {
@@ -452,10 +462,7 @@ fn compression_of(request: &Request, body: &[u8]) -> Option<&'static str> {
 
 fn mpub_error(error: MpubBodyError) -> HttpError {
     let status = StatusCode::from_u16(MpubBodyError::HTTP_STATUS).unwrap_or(StatusCode::PAYLOAD_TOO_LARGE);
-    HttpError {
-        status,
-        code: error.as_str(),
-    }
+    HttpError::new(status, error.as_str())
 }
 
 /// The announced length of the body; 0 if there is none.

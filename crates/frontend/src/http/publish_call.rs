@@ -1,7 +1,7 @@
 //! POST /publish, which the libraries use: no key or header is in the URL, and a call stores its messages once.
 
 use nsquorum_admin::topic_argument;
-use nsquorum_api::{ErrorCode, Id};
+use nsquorum_api::{ErrorCode, Id, TRACE_HEADERS};
 use nsquorum_broker::{MANY_MESSAGES, Receipt, publish_bytes};
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, HttpError, Reply, Request};
@@ -37,6 +37,13 @@ const fn code_of(why: InvalidCall) -> ErrorCode {
     }
 }
 
+/// Empty if the request has none, or an invalid one.
+fn trace_context(request: &Request) -> Headers {
+    let given =
+        |(header, name): (&str, &'static str)| Some((name.as_bytes(), request.headers().get(header)?.as_bytes()));
+    Headers::new(TRACE_HEADERS.into_iter().filter_map(given)).unwrap_or_default()
+}
+
 impl HttpFrontend {
     /// A repeat has told its age before it waited for this node.
     fn with_true_age(&self, mut call: Call) -> Call {
@@ -51,6 +58,7 @@ impl HttpFrontend {
         }
         call
     }
+
     pub(super) async fn publish_call(&self, request: &mut Request) -> HttpResult {
         let topic = topic_argument(&query(request)?, "INVALID_TOPIC")?;
         let limits = &self.config.limits;
@@ -63,9 +71,15 @@ impl HttpFrontend {
         let count = CallBody::count_max(&bytes);
         // The keys of a message that has its own take memory beside their text.
         let keys_bytes = count * size_of::<GivenKeys>();
-        let admitted = self.admit(room, publish_bytes(bytes.len() + keys_bytes, count)).await;
-        let CallBody { mut given, messages } = match run_long(count >= MANY_MESSAGES, || CallBody::parse(bytes, limits))
-        {
+        let context = trace_context(request);
+        let all_bytes = bytes.len() + keys_bytes + context.bytes_for(count);
+        let admitted = self.admit(room, publish_bytes(all_bytes, count)).await;
+        let parse = || -> Result<CallBody, InvalidCall> {
+            let mut body = CallBody::parse(bytes, limits)?;
+            body.add_trace_context(&context);
+            Ok(body)
+        };
+        let CallBody { mut given, messages } = match run_long(count >= MANY_MESSAGES, parse) {
             Ok(body) => body,
             Err(why) => {
                 self.note_refusal(request, why);

@@ -253,6 +253,63 @@ async fn a_named_poll_fetches_no_last_attempt_ahead() {
 }
 
 #[tokio::test]
+async fn a_last_attempt_comes_only_first_and_only_to_a_free_handler() {
+    let node = start().await;
+    post(&node, "/channel/configure?topic=t&channel=c&max_attempts=2", "").await;
+    post(&node, "/mpub?topic=t", "a\nb").await;
+    let both = post(&node, "/receive?topic=t&channel=c&count=2", "").await.1;
+    let items = json!({"items": [
+        {"receipt": both["messages"][0]["receipt"], "action": "return"},
+        {"receipt": both["messages"][1]["receipt"], "action": "retry", "delay": "0s"},
+    ]});
+    post(&node, "/settle?topic=t&channel=c", &items.to_string()).await;
+    let all = "/receive?topic=t&channel=c&count=3&wait=10s";
+    for (headers, attempts) in [
+        ("x-nsq-poll: 0000000000000001", json!([1])),
+        ("x-nsq-poll: 0000000000000002\r\nx-nsq-ahead: true", json!([])),
+        ("x-nsq-poll: 0000000000000003", json!([2])),
+    ] {
+        let answer = post_with(&node, all, headers, "").await;
+        let messages = answer["messages"].as_array().unwrap().iter();
+        assert_eq!(
+            Value::from_iter(messages.map(|message| message["attempts"].clone())),
+            attempts,
+            "{headers}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn each_item_gets_its_own_result_and_note() {
+    let node = start().await;
+    post(&node, "/mpub?topic=t", "a\nb").await;
+    let both = post(&node, "/receive?topic=t&channel=c&count=2", "").await.1;
+    let [first, second] = [0, 1].map(|place| &both["messages"][place]["receipt"]);
+    let items = json!({"items": [
+        {"receipt": "damaged", "action": "finish"},
+        {"receipt": first, "action": "bury"},
+        {"receipt": first, "action": "extend"},
+        {"receipt": first, "action": "later"},
+        {"receipt": second, "action": "finish"},
+    ]});
+    let answer = post_with(
+        &node,
+        "/settle?topic=t&channel=c",
+        "X-NSQ-Each-Item: true",
+        &items.to_string(),
+    )
+    .await;
+    assert_eq!(answer["results"], json!(["refused", "retried", "lost", "lost", "done"]));
+    let noted = answer["notes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|note| note["item"].clone());
+    assert_eq!(Value::from_iter(noted), json!([0, 1, 3]));
+    assert_eq!(answer["notes"][2]["text"], "later found no lease");
+}
+
+#[tokio::test]
 async fn a_wrong_poll_id_is_refused_with_the_name_of_its_header() {
     let node = start().await;
     let too_many = vec!["0000000000000001"; 33].join(",");
@@ -307,4 +364,29 @@ async fn later_spends_no_attempt_and_the_last_attempt_is_marked() {
         );
     }
     assert_eq!(json!(seen), json!([[1, null], [1, null], [2, true], [2, true]]));
+}
+
+#[tokio::test]
+async fn a_connection_whose_duplicate_waits_stores_no_further_publish() {
+    let node = start().await;
+    post(&node, "/topic/configure?topic=t&dedup_key=body", "").await;
+    let mut producer = Client::open(&node).await;
+    producer.publish(b"held").await;
+    assert_eq!(producer.frame().await, Some(ok()));
+    let held = post(&node, RECEIVE, "").await.1;
+    let next_body = async || post(&node, RECEIVE, "").await.1["messages"][0]["body"].take();
+    producer.publish(b"held").await;
+    producer.publish(b"a").await;
+    assert_eq!(next_body().await, "YQ==");
+    // Only a publish that has waited for 100 ms holds others back.
+    tokio::time::sleep(std::time::Duration::from_millis(150)).await;
+    producer.publish(b"c").await;
+    post(&node, "/pub?topic=t", "b").await;
+    assert_eq!(next_body().await, "Yg==");
+    let finish = json!({"items": [{"receipt": held["messages"][0]["receipt"], "action": "finish"}]});
+    post(&node, "/settle?topic=t&channel=c", &finish.to_string()).await;
+    for _ in 0..3 {
+        assert_eq!(producer.frame().await, Some(ok()));
+    }
+    assert_eq!(next_body().await, "Yw==");
 }

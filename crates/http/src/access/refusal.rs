@@ -5,7 +5,7 @@ use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 use nsquorum_access::Refusal;
 use nsquorum_api::ErrorCode;
 
-use crate::{Reply, Response};
+use crate::{Prospect, Reply, Response};
 
 pub(super) fn status_of(refusal: &Refusal) -> StatusCode {
     StatusCode::from_u16(refusal.code().status()).unwrap_or(StatusCode::UNAUTHORIZED)
@@ -26,6 +26,7 @@ pub fn refusal_response(refusal: &Refusal) -> Response {
         _ => format!("{{\"message\":\"{code}\"}}"),
     };
     let mut response = Reply::Refusal(status_of(refusal), body.into()).into_response();
+    Prospect::Elsewhere.add_to(&mut response);
     if code == ErrorCode::AuthRequired {
         let scheme = HeaderValue::from_static("Bearer");
         response.headers_mut().insert(WWW_AUTHENTICATE, scheme);

@@ -21,9 +21,9 @@ use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use hyper::header::HeaderName;
-use nsquorum_api::SEEKS_LEADER_HEADER;
 use nsquorum_api::forward::WITNESS_HEADER;
-use nsquorum_api::receiving::{POLL_HEADER, UNANSWERED_HEADER};
+use nsquorum_api::receiving::{AHEAD_HEADER, EACH_ITEM_HEADER, POLL_HEADER, UNANSWERED_HEADER};
+use nsquorum_api::{CLUSTER_GONE_HEADER, CLUSTER_HEADER, SEEKS_LEADER_HEADER, TRACE_HEADERS};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::Place;
@@ -38,11 +38,15 @@ pub(crate) const NSQ_MEDIA_TYPE: &str = "application/vnd.nsq";
 /// How the user agent of a Go program begins, unless the program sets one.
 pub(crate) const GO_USER_AGENT: &str = "Go-http-client";
 /// The headers that hyper or an endpoint looks at, beside those of proxies.
-const KEPT: [&str; 14] = [
+const KEPT: [&str; 20] = [
+    AHEAD_HEADER,
     "authorization",
+    CLUSTER_HEADER,
+    CLUSTER_GONE_HEADER,
     "connection",
     "content-encoding",
     "content-length",
+    EACH_ITEM_HEADER,
     "expect",
     "host",
     "idempotency-key",
@@ -51,6 +55,8 @@ const KEPT: [&str; 14] = [
     POLL_HEADER,
     "sec-fetch-site",
     SEEKS_LEADER_HEADER,
+    TRACE_HEADERS[0].0,
+    TRACE_HEADERS[1].0,
     "transfer-encoding",
     UNANSWERED_HEADER,
 ];

@@ -3,7 +3,7 @@
 use std::num::NonZeroU64;
 
 /// Random, and never used again. The worker names it if it has not got the answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PollId(NonZeroU64);
 
 impl PollId {

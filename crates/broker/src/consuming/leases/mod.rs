@@ -10,5 +10,5 @@ mod settlement;
 mod table;
 
 pub use delivery::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
-pub use settlement::{LeaseStep, Settled, Settlement};
+pub use settlement::{LeaseStep, Settled, Settlement, Shortfall};
 pub use table::{Emptied, LeaseTable, NotHeld, OrphanedLeases};

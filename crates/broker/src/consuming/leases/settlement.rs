@@ -65,6 +65,17 @@ pub struct Settled {
     pub is_done: bool,
     /// How long an extended lease or a long delay lasts from now.
     pub granted: Option<Duration>,
+    /// Only in a request whose items are answered each by itself.
+    pub shortfall: Option<Shortfall>,
+}
+
+/// How an item that took effect falls short of what it asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shortfall {
+    /// It was to be buried, and is retried, because the channel has no dead letters.
+    NotBuried,
+    /// The log has no room for its requeue, so only this leader knows of it.
+    NotStored,
 }
 
 impl Settled {
@@ -74,13 +85,17 @@ impl Settled {
     pub const LOST: Self = Self::of(false);
 
     pub(crate) const fn of(is_done: bool) -> Self {
-        Self { is_done, granted: None }
+        Self {
+            is_done,
+            granted: None,
+            shortfall: None,
+        }
     }
 
     pub(crate) const fn granting(time: Duration) -> Self {
         Self {
-            is_done: true,
             granted: Some(time),
+            ..Self::DONE
         }
     }
 }

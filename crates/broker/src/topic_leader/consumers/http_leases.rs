@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use nsquorum_api::{Error, ErrorCode, Id};
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{Channel, ChannelIncarnation, Event, Failure, Seq};
+use nsquorum_topic::{Channel, ChannelIncarnation, Event, Failure, RequeueCause, Seq};
 
 use super::Consumers;
 use super::finishing::{FinishVerdict, decide_finish};
 use super::http_requests::{Arrived, CarriedOut, Needs};
 use super::lease_events::{has_room_for_requeue, lease_event, lease_events, logs_all_leases};
 use super::logged_leases::{confirm_grants, leases_to_log};
-use crate::administration::operation::Consumption;
+use crate::administration::operation::{Consumption, Settling};
 use crate::administration::refusals::{no_channel, unavailable};
-use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
+use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement, Shortfall};
 use crate::topic_leader::delivery::{Dispatcher, LeaseTerms};
 use crate::topic_leader::shared::Shared;
 
@@ -72,7 +72,7 @@ impl Consumers {
             .channel_by_name(&request.channel)
             .map(Channel::incarnation);
         let result = channel.ok_or_else(no_channel).and_then(|channel| match &said {
-            Consumption::Settle { items, .. } => self.settle(channel, items, dispatcher, shared, now),
+            Consumption::Settle(settling) => self.settle(channel, settling, dispatcher, shared, now),
             Consumption::NoteFailure(id, reason) => {
                 note_failure_of(channel, *id, reason, shared).map(|()| vec![Settled::DONE])
             }
@@ -114,7 +114,7 @@ impl Consumers {
     fn settle(
         &mut self,
         id: ChannelIncarnation,
-        items: &[Settlement],
+        settling: &Settling,
         dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
         now: Monotonic,
@@ -128,38 +128,41 @@ impl Consumers {
             };
             return Err(ErrorCode::HttpReceiveOff.because(format!("{} {why}", channel.name())));
         }
+        if repeats_poll(settling, id, dispatcher) {
+            return Err(unavailable(
+                "a poll with this id has got messages already, so a proxy may have repeated it",
+            ));
+        }
         let has_room = has_room_for_requeue(&shared.topic.state, shared.context);
-        for item in items {
-            match item.step {
-                LeaseStep::End(LeaseOutcome::Buried) if channel.view().is_none() => {
-                    return Err(ErrorCode::InvalidRequest.because("bury needs max_attempts on the channel"));
+        let shortfalls = Vec::from_iter(settling.items.iter().map(|item| shortfall_of(item, channel, has_room)));
+        if let Some(shortfall) = shortfalls.iter().flatten().next()
+            && !settling.is_itemized
+        {
+            return Err(match shortfall {
+                Shortfall::NotBuried => ErrorCode::InvalidRequest.because("bury needs max_attempts on the channel"),
+                Shortfall::NotStored => {
+                    unavailable("too many messages wait for their time to store a retry; finish the others alone")
                 }
-                // Only this leader would know of it, and `done` says that it is on disk.
-                LeaseStep::End(
-                    LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. } | LeaseOutcome::Later { .. },
-                )
-                | LeaseStep::LongDelay { .. }
-                    if !has_room && channel.exception(item.token.seq).is_none() =>
-                {
-                    return Err(unavailable(
-                        "too many messages wait for their time to store a retry; finish the others alone",
-                    ));
-                }
-                _ => {}
-            }
+            });
         }
         let own = (shared.context.group, id);
-        let mut done = Vec::with_capacity(items.len());
-        for item in items {
+        let mut done = Vec::with_capacity(settling.items.len());
+        for (item, shortfall) in settling.items.iter().zip(shortfalls) {
             let is_own = (item.group, item.token.channel) == own;
             let is_given_up =
                 matches!(item.step, LeaseStep::Begin { poll: Some(poll), .. } if self.unanswered.contains(id, poll));
-            let settled = if is_own && !is_given_up {
-                take_step(item, dispatcher, shared, now)
-            } else {
+            let settled = if !is_own || is_given_up {
                 None
+            } else if shortfall == Some(Shortfall::NotBuried) {
+                let retry = Settlement {
+                    step: LeaseStep::End(LeaseOutcome::Requeued { delay_ms: 0 }),
+                    ..item.clone()
+                };
+                take_step(&retry, dispatcher, shared, now)
+            } else {
+                take_step(item, dispatcher, shared, now)
             };
-            done.push(settled.unwrap_or(Settled::LOST));
+            done.push(settled.map_or(Settled::LOST, |settled| Settled { shortfall, ..settled }));
         }
         self.renew_deadline(id, dispatcher);
         dispatcher.dispatch(id, shared);
@@ -167,12 +170,40 @@ impl Consumers {
     }
 }
 
+/// Whether the poll's id holds messages from another request. An empty answer would strand those. After a refusal the
+/// worker reports the poll as unanswered, which returns them.
+fn repeats_poll(settling: &Settling, id: ChannelIncarnation, dispatcher: &Dispatcher) -> bool {
+    let Some((poll, served)) = settling.poll.zip(dispatcher.channels().get(id)) else {
+        return false;
+    };
+    // The request itself may come again, after a broken link or a change of leader.
+    let begins = |seq: Seq| {
+        let mut items = settling.items.iter();
+        items.any(|item| item.token.seq == seq && matches!(item.step, LeaseStep::Begin { .. }))
+    };
+    served.polled.received_by(poll).any(|seq| !begins(seq))
+}
+
+fn shortfall_of(item: &Settlement, channel: &Channel, has_room: bool) -> Option<Shortfall> {
+    let cause = match item.step {
+        LeaseStep::End(LeaseOutcome::Buried) if channel.view().is_none() => return Some(Shortfall::NotBuried),
+        LeaseStep::End(LeaseOutcome::Later { .. }) | LeaseStep::LongDelay { is_later: true, .. } => RequeueCause::Later,
+        LeaseStep::End(LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. }) | LeaseStep::LongDelay { .. } => {
+            RequeueCause::Requeue
+        }
+        _ => return None,
+    };
+    let is_last = cause.kills(item.token.attempts, channel.rules().max_attempts);
+    let is_stored = has_room || is_last || channel.exception(item.token.seq).is_some();
+    (!is_stored).then_some(Shortfall::NotStored)
+}
+
 /// Whether a request's finishes wait for the next entry, as those of TCP consumers do. Until then the worker keeps
 /// their places, and may hold back further finishes. So the channel must have no other message. A new one brings an
 /// entry.
 fn lingers(request: &CarriedOut, shared: &Shared<'_>) -> bool {
     let state = &shared.topic.state;
-    let may_linger = matches!(request.said, Consumption::Settle { may_linger: true, .. });
+    let may_linger = matches!(request.said, Consumption::Settle(Settling { may_linger: true, .. }));
     if !may_linger || shared.pipeline.finishes_waiting() == 0 {
         return false;
     }

@@ -10,7 +10,7 @@ use nsquorum_topic::{Channel, ChannelIncarnation, Event, Lease, LeaseChange, Pol
 use super::Consumers;
 use super::http_requests::CarriedOut;
 use super::lease_events::{end_logged_lease, lease_events};
-use crate::administration::operation::Consumption;
+use crate::administration::operation::{Consumption, Settling};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
 use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::shared::Shared;
@@ -52,7 +52,7 @@ impl Consumers {
             return;
         };
         let mut events = Vec::new();
-        for seq in served.polled.received_by(polls) {
+        for seq in polls.iter().flat_map(|poll| served.polled.received_by(*poll)) {
             events.extend(served.in_flight.get(&seq).map(|held| LeaseEvent {
                 token: held.token(channel, seq),
                 outcome: LeaseOutcome::Returned,
@@ -76,7 +76,7 @@ fn lease_of<'a>(token: &DeliveryToken, channel: &'a Channel) -> Option<&'a Lease
 
 /// The event for the leases of a request that the log lacks, or has with a shorter length.
 pub(super) fn leases_to_log(request: &CarriedOut, dispatcher: &Dispatcher, shared: &Shared<'_>) -> Option<Event> {
-    let Consumption::Settle { items, .. } = &request.said else {
+    let Consumption::Settle(Settling { items, .. }) = &request.said else {
         return None;
     };
     let results = request.result.as_ref().ok()?;
@@ -119,7 +119,7 @@ pub(super) fn confirm_grants(
     shared: &mut Shared<'_>,
     now: Monotonic,
 ) {
-    let Consumption::Settle { items, .. } = &request.said else {
+    let Consumption::Settle(Settling { items, .. }) = &request.said else {
         return;
     };
     let Ok(results) = &mut request.result else { return };

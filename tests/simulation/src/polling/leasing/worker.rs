@@ -73,7 +73,7 @@ impl Question {
         broker.return_unanswered(&topic(), &channel(), self.unanswered).await?;
         let Some(mut poll) = self.poll else {
             return Ok(PollAnswer {
-                settled: broker.settle(&topic(), &channel(), self.items).await?,
+                settled: broker.settle(&topic(), &channel(), self.items, true).await?,
                 ..PollAnswer::default()
             });
         };
@@ -199,6 +199,8 @@ impl Worker {
                 None
             },
             settlements: Vec::new(),
+            is_itemized: true,
+            is_ahead: false,
         }
     }
 

@@ -146,6 +146,8 @@ impl Paying {
             lease_max: LEASE,
             id: None,
             settlements: Vec::new(),
+            is_itemized: false,
+            is_ahead: false,
         };
         world.ask(node, |broker: Broker| async move {
             let answer = match items.is_empty() {
@@ -153,7 +155,7 @@ impl Paying {
                     .receive(&topic, &channel, poll, std::future::pending())
                     .await
                     .map(|answer| Answer::Received(answer.messages)),
-                false => broker.settle(&topic, &channel, items).await.map(Answer::Settled),
+                false => broker.settle(&topic, &channel, items, false).await.map(Answer::Settled),
             };
             answer.map_err(|error| error.code)
         })

@@ -1,7 +1,7 @@
 //! The leases of a channel's messages that were received over HTTP.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,12 +53,15 @@ pub(in crate::topic_leader) struct PolledLeases {
     holdings: BTreeMap<Seq, Holding>,
     /// How many messages each `client_id` holds.
     counts: BTreeMap<Arc<str>, u64>,
+    /// The messages that each named poll has received.
+    by_poll: BTreeSet<(PollId, Seq)>,
 }
 
 impl PolledLeases {
     pub(super) fn add(&mut self, seq: Seq, holding: Holding, length: Duration) {
         self.longest = self.longest.max(length);
         *self.counts.entry(Arc::clone(&holding.holder)).or_default() += 1;
+        self.by_poll.extend(holding.poll.map(|poll| (poll, seq)));
         self.holdings.insert(seq, holding);
     }
 
@@ -74,6 +77,9 @@ impl PolledLeases {
         if let Some(holding) = self.holdings.remove(&seq)
             && let Entry::Occupied(mut count) = self.counts.entry(holding.holder)
         {
+            if let Some(poll) = holding.poll {
+                self.by_poll.remove(&(poll, seq));
+            }
             // A lease that has run out has left the table already.
             _ = self.table.finish(seq);
             *count.get_mut() -= 1;
@@ -134,11 +140,10 @@ impl PolledLeases {
         self.holdings.get(&seq)
     }
 
-    /// The messages that these polls have received.
-    pub(in crate::topic_leader) fn received_by(&self, polls: &[PollId]) -> Vec<Seq> {
-        let is_named = |holding: &Holding| holding.poll.is_some_and(|poll| polls.contains(&poll));
-        let received = self.holdings.iter().filter(|(_, holding)| is_named(holding));
-        received.map(|(seq, _)| *seq).collect()
+    /// The messages that a poll holds.
+    pub(in crate::topic_leader) fn received_by(&self, poll: PollId) -> impl Iterator<Item = Seq> {
+        let received = self.by_poll.range((poll, Seq::new(0))..=(poll, Seq::new(u64::MAX)));
+        received.map(|(_, seq)| *seq)
     }
 
     /// The messages whose leases go into the log, or are not known to their workers.

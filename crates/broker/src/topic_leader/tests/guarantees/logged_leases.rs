@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::rig::{NOTHING, ORDER, REQ, Rig};
 use super::settling::{LEASE, receiving};
-use crate::administration::operation::{Answer, Consumption, Operation, OperationResult};
+use crate::administration::operation::{Answer, Consumption, Operation, OperationResult, Settling};
 use crate::consuming::leases::LeaseOutcome::{Buried, Finished, Returned};
 use crate::consuming::leases::LeaseStep::{self, Begin, End, Extend};
 use crate::consuming::leases::{DeliveryToken, LeaseTable, Settled, Settlement};
@@ -415,10 +415,10 @@ fn a_finish_and_the_next_lease_share_an_entry() {
     let last = rig.last_applied();
     let mut answer = rig.start_operation(Operation::Consume(
         "billing".parse().unwrap(),
-        Consumption::Settle {
+        Consumption::Settle(Settling {
             items,
-            may_linger: false,
-        },
+            ..Settling::default()
+        }),
     ));
     rig.rest();
     assert!(is_done(&mut answer));
@@ -534,11 +534,83 @@ fn an_extension_is_done_also_if_its_request_finishes_the_message() {
         step,
         reason: None,
     });
-    let settle = Consumption::Settle {
+    let settle = Consumption::Settle(Settling {
         items: items.into(),
-        may_linger: false,
-    };
+        ..Settling::default()
+    });
     let mut answer = rig.start_operation(Operation::Consume("billing".parse().unwrap(), settle));
     rig.rest();
     assert!(is_done(&mut answer));
+}
+
+fn ask(rig: &mut Rig, token: Option<DeliveryToken>, step: LeaseStep, settling: Settling) -> OperationResult {
+    let item = token.map(|token| Settlement {
+        group: GroupId::METADATA,
+        token,
+        step,
+        reason: None,
+    });
+    let items = Vec::from_iter(item);
+    let said = Consumption::Settle(Settling { items, ..settling });
+    let mut answer = rig.start_operation(Operation::Consume("billing".parse().unwrap(), said));
+    rig.settle();
+    answer.try_recv().expect("answered")
+}
+
+#[test]
+fn a_repeated_poll_is_refused_while_its_id_holds_messages_also_by_the_next_leader() {
+    let mut rig = receiving("");
+    let of_poll = || Settling {
+        poll: PollId::new(7),
+        ..Settling::default()
+    };
+    let first = rig.receive_as(7);
+    assert!(
+        ask(&mut rig, Some(first), begin(7), of_poll()).is_ok(),
+        "its own request"
+    );
+    let second = rig.deliver_to_poll();
+    assert!(ask(&mut rig, Some(second), begin(7), of_poll()).is_err());
+    rig.restart();
+    rig.lead_again();
+    rig.rest();
+    assert!(ask(&mut rig, None, begin(7), of_poll()).is_err());
+    rig.report_unanswered(7);
+    assert!(ask(&mut rig, None, begin(7), of_poll()).is_ok());
+    let again = rig.receive_as(8);
+    assert_eq!((again.seq, again.attempts), (first.seq, first.attempts));
+}
+
+#[test]
+fn an_itemized_request_does_what_it_can_and_a_later_without_room_spends_no_attempt() {
+    let limits = LeaderLimits {
+        requeued_max: 0,
+        ..LeaderLimits::default()
+    };
+    let later = End(crate::LeaseOutcome::Later { delay_ms: 0 });
+    let bury = End(crate::LeaseOutcome::Buried);
+    for (settings, step, shortfall, attempts) in [
+        ("max_attempts=1", later, crate::Shortfall::NotStored, 1),
+        ("http_receive=on", bury, crate::Shortfall::NotBuried, 2),
+    ] {
+        let mut rig = Rig::with(settings, limits.clone(), 4 << 20);
+        rig.publish("a");
+        let token = rig.receive_as(7);
+        assert!(ask(&mut rig, Some(token), step, Settling::default()).is_err());
+        let itemized = Settling {
+            is_itemized: true,
+            ..Settling::default()
+        };
+        let settled = Settled {
+            shortfall: Some(shortfall),
+            ..Settled::DONE
+        };
+        assert_eq!(
+            ask(&mut rig, Some(token), step, itemized),
+            Ok(Answer::Settled(vec![settled]))
+        );
+        rig.pass_ms(BACKOFF_MS);
+        rig.settle();
+        assert_eq!(rig.receive_as(8).attempts.get(), attempts, "{settings}");
+    }
 }

@@ -62,8 +62,9 @@ impl Promises {
     }
 
     pub(super) fn asked(&mut self, operation: &Operation) {
-        if let Operation::Consume(_, Consumption::Settle { items, .. }) = operation {
-            let finishes = items
+        if let Operation::Consume(_, Consumption::Settle(settling)) = operation {
+            let finishes = settling
+                .items
                 .iter()
                 .filter(|item| item.step == LeaseStep::End(LeaseOutcome::Finished));
             finishes.for_each(|item| self.fin(&item.token));

@@ -7,7 +7,7 @@ use nsquorum_topic::Seq;
 use tokio::sync::oneshot;
 
 use super::rig::{NOTHING, ORDER, REQ, Rig};
-use crate::administration::operation::{Answer, Consumption, Operation, OperationResult};
+use crate::administration::operation::{Answer, Consumption, Operation, OperationResult, Settling};
 use crate::consuming::leases::LeaseOutcome::{Buried, Delayed, Finished, Later, Returned};
 use crate::consuming::leases::LeaseStep::{self, Begin, End, Extend, LongDelay};
 use crate::consuming::leases::{DeliveryToken, Settled, Settlement};
@@ -25,10 +25,10 @@ impl Rig {
         }];
         self.start_operation(Operation::Consume(
             "billing".parse().unwrap(),
-            Consumption::Settle {
+            Consumption::Settle(Settling {
                 items,
-                may_linger: false,
-            },
+                ..Settling::default()
+            }),
         ))
     }
 
@@ -40,8 +40,11 @@ impl Rig {
             step: End(Finished),
             reason: None,
         }];
-        let may_linger = true;
-        let said = Consumption::Settle { items, may_linger };
+        let said = Consumption::Settle(Settling {
+            items,
+            may_linger: true,
+            ..Settling::default()
+        });
         let answer = self.start_operation(Operation::Consume("billing".parse().unwrap(), said));
         self.settle();
         answer
