@@ -30,7 +30,8 @@ def optional(value: object, kind: type[T]) -> T | None:
 
 def read_confirmation(answer: Any) -> Confirmation:
     # The only field that every confirmation has.
-    typed(answer["once"], bool)
+    if answer["once"] is not True:
+        raise ValueError("the body is no confirmation")
     return optional(answer.get("id"), str), optional(answer.get("duplicates"), int)
 
 

@@ -116,7 +116,9 @@ class Call:
                 last_answer = result
             failure_count += 1
             if failure_count % FAILURES_PER_WARNING == 0:
-                log.warning("%s has failed %d times: %s: %s", request.path, failure_count, result.code, result.detail)
+                # An address of another cluster is logged only once.
+                detail = "see the earlier warning" if result.kind is Kind.OTHER_CLUSTER else result.detail
+                log.warning("%s has failed %d times: %s: %s", request.path, failure_count, result.code, detail)
             now = time.monotonic()
             self._away_until[node] = now + result.retry_after_s
             earliest = now + min(result.retry_after_s, RETRY_AFTER_ELSEWHERE_MAX_S)
