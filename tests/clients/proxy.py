@@ -94,6 +94,11 @@ class Request(http.server.BaseHTTPRequestHandler):
     # The node's answer, once the request has been forwarded.
     answer = None
 
+    def handle(self):
+        # The libraries close a connection with a reset.
+        with contextlib.suppress(ConnectionError):
+            super().handle()
+
     def do_POST(self):
         self.arrived_at = time.monotonic()
         self.body = self.rfile.read(int(self.headers["Content-Length"]))

@@ -13,7 +13,7 @@ from harness.waiting import wait_for
 
 from cluster import new_folder
 from drivers import Driver, expect, with_each_library
-from proxy import Answer, HeldAnswer, Proxy, Request, lose_answer, node_error, pass_on
+from proxy import Answer, HeldAnswer, Proxy, Request, lose_answer, node_error, pass_on, verdict
 
 # A client leaves a silent node after 6 s.
 BEYOND_SILENCE_S = 7
@@ -76,13 +76,15 @@ class Addresses(unittest.TestCase):
 
     @with_each_library
     def test_a_failure_drops_the_idle_connections_and_leads_to_the_names_next_address(self, driver, cluster):
+        refusal = node_error(503, "OF_A_LATER_RELEASE", verdict("false", "elsewhere"))
         # With None, the connection stays open without an answer.
-        for failure in (None, hang_up, Answer(502, b"Bad Gateway"), node_error(503, "DISK_FULL")):
+        for failure in (None, hang_up, Answer(502, b"Bad Gateway"), refusal):
             self.expect_requests(driver, cluster, failure, at_first=1, at_second=2)
 
     @with_each_library
-    def test_a_full_topic_is_no_fault_of_the_address(self, driver, cluster):
-        self.expect_requests(driver, cluster, node_error(503, "TOPIC_FULL"), at_first=3, at_second=0)
+    def test_a_refusal_that_every_node_would_give_is_no_fault_of_the_address(self, driver, cluster):
+        refusal = node_error(503, "OF_A_LATER_RELEASE", verdict("false", "later"))
+        self.expect_requests(driver, cluster, refusal, at_first=3, at_second=0)
 
     @with_each_library
     def test_neither_a_slow_answer_nor_the_clients_own_pause_is_silence(self, driver, cluster):

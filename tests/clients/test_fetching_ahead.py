@@ -48,13 +48,13 @@ def distant_worker(driver, cluster, topic, concurrency=CONCURRENCY, **options):
     return proxy, driver.client(**proxy.settings("billing")).worker(topic, concurrency=concurrency, **options)
 
 
-def warm_worker(driver, cluster, topic, **options):
+def warm_worker(driver, cluster, topic, unfinished=(), **options):
     """A worker that has seen only quick messages, and waits for a whole batch."""
     proxy, worker = distant_worker(driver, cluster, topic, **options)
 
     def asks_for_a_batch():
         cluster.publish(topic, "quick")
-        cluster.until_states(topic)
+        cluster.until_states(topic, *unfinished)
         return min(map(asked, open_polls(proxy)), default=0) >= BATCH
 
     wait_for("a poll that fetches ahead", asks_for_a_batch)
@@ -120,6 +120,43 @@ class FetchingAhead(unittest.TestCase):
         hanging.stop_after(*hung)
         self.assertTrue(hanging.empty())
         self.assertEqual(cluster.unfinished(topic), [])
+
+    @with_each_library
+    def test_a_last_attempt_waits_for_a_free_handler(self, driver, cluster):
+        def make_last_attempt_due(request):
+            answer = from_afar(request)
+            if request.messages():
+                proxy.usual_step = from_afar
+                cluster.request("POST", "/channel/retry", topic=topic, channel="billing")
+                filling.append(request)
+            return answer
+
+        def later_polls():
+            return [request for request in proxy.requests[proxy.requests.index(filling[0]) + 1 :] if request.is_poll()]
+
+        filling = []
+        topic = cluster.new_topic({"max_attempts": "2", "retry": "1h"})
+        cluster.publish(topic, "last")
+        cluster.settle(topic, cluster.receive(topic), "retry")
+        proxy, worker = warm_worker(driver, cluster, topic, unfinished=["deferred"])
+        proxy.usual_step = make_last_attempt_due
+        proxy.next_request()
+        cluster.publish(topic, *"ab")
+        first, second = worker.take(), worker.take()
+        until(lambda: bool(later_polls()) and not open_polls(proxy), "the busy worker has asked, and asks no more")
+        self.assertEqual({request.headers["X-NSQ-Ahead"] for request in later_polls()}, {"true"})
+        self.assertEqual([message for request in later_polls() for message in request.messages()], [])
+        worker.settle(first)
+        worker.stop_after(second, expect(worker.take(), body="last", attempts=2, is_last_attempt=True))
+        self.assertEqual(cluster.unfinished(topic), [])
+
+    @with_each_library
+    def test_an_empty_answer_can_forbid_it(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        proxy, worker = warm_worker(driver, cluster, topic)
+        cluster.configure(topic, {"max_in_flight": "50"})
+        wait_for("a modest poll", lambda: list(map(asked, open_polls(proxy))) == [CONCURRENCY])
+        worker.stop_after()
 
     @with_each_library
     def test_a_stop_begins_no_waiting_message_and_costs_it_no_attempt(self, driver, cluster):

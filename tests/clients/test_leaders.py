@@ -1,13 +1,16 @@
-"""A client moves each topic's requests to the topic's leader, and never to a forwarding node."""
+"""A client moves each topic's requests to the topic's leader, and never to a forwarding node or another cluster."""
 
+import contextlib
 import functools
+import http.client
 import unittest
 
 from harness.nodes import Node
+from harness.processes import PATIENCE_S
 from harness.waiting import until, wait_for
 
-from cluster import BINARY, Cluster, run, shared_cluster
-from drivers import Client, Driver, Worker, expect, shared_drivers, with_each_library
+from cluster import BINARY, Cluster, run, shared_cluster, single_node
+from drivers import Client, Driver, Worker, expect, play, shared_drivers, with_each_library
 from proxy import Answer, HeldAnswer, Proxy, Request, node_error
 
 
@@ -62,6 +65,27 @@ def finish(worker: Worker, count: int) -> None:
 
 
 class Leaders(unittest.TestCase):
+    def test_the_search_skips_another_cluster_and_logs_that_once(self) -> None:
+        cluster = shared_cluster()
+        stranger = single_node()
+
+        def scene(driver: Driver) -> None:
+            topic = stranger.configure(cluster.new_topic())
+            nodes = [followers(cluster, topic)[0], stranger.nodes[0], cluster.leader(topic)]
+            of_shop, of_worker = Addresses(cluster, nodes), Addresses(cluster, nodes)
+            publish(of_shop.client(driver, "shop"), topic, 4)
+            stranger.publish(topic, "foreign")
+            worker = of_worker.client(driver, "billing").worker(topic)
+            for _ in range(3):
+                worker.settle(expect(worker.take(), body="x"))
+            worker.stop_after(expect(worker.take(), body="x"))
+            self.assertEqual(stranger.states(topic), ["waiting"])
+            for addresses in (of_shop, of_worker):
+                self.assertEqual(addresses.visits[:4], [0, 0, 2, 2])
+                self.assertEqual(len(driver.log_lines("belongs to another cluster", addresses.proxies[1].address)), 1)
+
+        play(self, scene)
+
     @with_each_library
     def test_publishes_move_to_the_leader_with_one_ping_for_each_move(self, driver: Driver, cluster: Cluster) -> None:
         topic = cluster.new_topic()
@@ -161,8 +185,16 @@ class Leaders(unittest.TestCase):
 class ForwardingNode(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
+        cls.stranger = single_node()
         cls.host = shared_cluster().forwarding_node()
         cls.addClassCleanup(cls.host.stop)
+        wait_for("the forwarding node to know its cluster", cls.names_its_cluster)
+
+    @classmethod
+    def names_its_cluster(cls) -> bool:
+        with contextlib.closing(http.client.HTTPConnection(cls.host.http, timeout=PATIENCE_S)) as connection:
+            connection.request("POST", "/publish?topic=invoices")
+            return "X-NSQ-Cluster" in connection.getresponse().headers
 
     def host_second(self, cluster: Cluster, topic: str) -> Addresses:
         return Addresses(cluster, [followers(cluster, topic)[0], self.host, cluster.leader(topic)])
@@ -234,6 +266,29 @@ class ForwardingNode(unittest.TestCase):
         addresses = Addresses(cluster, [self.host, cluster.leader(topic)])
         publish(addresses.client(driver, "shop"), topic, 3)
         self.assertEqual(addresses.visits, [0, 0, 0])
+
+    @with_each_library
+    def test_it_counts_as_its_cluster(self, driver: Driver, cluster: Cluster) -> None:
+        topic = cluster.new_topic()
+        for first, second in [(cluster.leader(topic), self.host), (self.host, cluster.leader(topic))]:
+            addresses = Addresses(cluster, [first, second])
+            shop = addresses.client(driver, "shop", prefer_leader=False)
+            publish(shop, topic)
+            addresses.break_down(0)
+            publish(shop, topic)
+            self.assertEqual(addresses.visits, [0, 0, 1])
+            self.assertEqual(driver.log_lines("another cluster", addresses.proxies[1].address), [])
+
+    @with_each_library
+    def test_it_takes_no_message_for_another_cluster(self, driver: Driver, cluster: Cluster) -> None:
+        topic = self.stranger.configure(cluster.new_topic())
+        addresses = Addresses(cluster, [self.stranger.nodes[0], self.host])
+        shop = addresses.client(driver, "shop", prefer_leader=False)
+        publish(shop, topic)
+        addresses.proxies[0].script = iter([node_error(503, "RECOVERING")])
+        publish(shop, topic)
+        self.assertEqual([request.answer.status for request in addresses.proxies[1].requests], [421])
+        self.assertEqual(self.stranger.states(topic), ["waiting"] * 2)
 
 
 class Team:

@@ -1,6 +1,9 @@
 """A worker runs one handler for a message, keeps its lease, and notices when the lease or the handler is lost."""
 
 import json
+import os
+import signal
+import threading
 import time
 import unittest
 
@@ -29,8 +32,7 @@ def until_sent(proxy, action, after):
 
 def deliver_again(cluster, topic, proxy):
     """Ends the first delivery at the node, at the cost of an attempt."""
-    items = [{"receipt": proxy.deliveries()[0]["receipt"], "action": "retry", "delay": "0s"}]
-    cluster.request("POST", "/settle", body=json.dumps({"items": items}).encode(), topic=topic, channel="billing")
+    cluster.settle(topic, proxy.deliveries()[0], "retry", delay="0s")
 
 
 class Leases(unittest.TestCase):
@@ -41,8 +43,7 @@ class Leases(unittest.TestCase):
         proxy = Proxy(cluster, "/receive")
         worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=2)
         slow = worker.take()
-        items = [{"receipt": proxy.deliveries()[0]["receipt"], "action": "return"}]
-        cluster.request("POST", "/settle", body=json.dumps({"items": items}).encode(), topic=topic, channel="billing")
+        cluster.settle(topic, proxy.deliveries()[0], "return")
         wait_for("the second delivery", lambda: len(proxy.deliveries()) == 2)
         cluster.publish(topic, "witness")
         worker.settle(expect(worker.take(), body="witness"))
@@ -92,6 +93,49 @@ class Leases(unittest.TestCase):
         self.assertRegex(",".join(names), r"^[0-9a-f]{16}(,[0-9a-f]{16})+$")
         self.assertEqual(len(set(names)), len(names))
         self.assertLessEqual({request.headers["X-NSQ-Unanswered"] for request in proxy.requests}, {None, names[0]})
+
+    @with_each_library
+    def test_a_poll_that_a_proxy_repeats_at_another_node_strands_nothing(self, driver, cluster):
+        def repeat(request):
+            request.forward(cluster.nodes[0])
+            return request.forward(cluster.nodes[1])
+
+        # With one attempt each message comes alone. With more, the first answer has several.
+        for settings in ({"max_attempts": "1"}, SLOW_RETRIES):
+            topic = cluster.new_topic(settings)
+            cluster.publish(topic, *"abc")
+            proxy = Proxy(cluster, "/receive", [repeat])
+            worker = driver.client(**proxy.settings("billing")).worker(topic, lease=600, concurrency=3)
+            messages = [expect(worker.take(), attempts=1) for _ in range(3)]
+            worker.stop_after(*messages)
+            self.assertCountEqual([message.body for message in messages], "abc")
+            self.assertTrue(worker.empty())
+            self.assertEqual(cluster.unfinished(topic), [])
+
+    @with_each_library
+    def test_a_woken_worker_starts_no_handler_for_a_message_that_another_has_finished(self, driver, cluster):
+        def freeze_worker(request):
+            answer = request.forward()
+            driver.process.send_signal(signal.SIGSTOP)
+            # The signal takes a while to reach all threads.
+            os.waitid(os.P_PID, driver.process.pid, os.WSTOPPED)
+            is_frozen.set()
+            return answer
+
+        is_frozen = threading.Event()
+        topic = cluster.new_topic({"order": "on"}, order_key="json:/key")
+        cluster.publish(topic, '{"key":"a","n":1}', '{"key":"a","n":2}')
+        proxy = Proxy(cluster, "/", [freeze_worker], usual_step=with_long_lease)
+        try:
+            worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S)
+            wait_for("the freeze", is_frozen.is_set)
+            [first] = proxy.deliveries()
+            repeat = cluster.receive(topic)
+            self.assertEqual([repeat["id"], repeat["attempts"]], [first["id"], 2])
+            cluster.settle(topic, repeat, "finish")
+        finally:
+            driver.process.send_signal(signal.SIGCONT)
+        worker.stop_after(expect(worker.take(), body='{"key":"a","n":2}'))
 
     @with_each_library
     def test_an_answer_later_than_the_lease_starts_no_handler_but_a_long_wait_does(self, driver, cluster):

@@ -9,7 +9,7 @@ from harness.waiting import wait_for
 
 from cluster import Cluster, shared_cluster
 from drivers import expect, play, shared_drivers, with_each_library
-from proxy import OF_NODE, Answer, Proxy, lose_answer, node_error, pass_on
+from proxy import OF_NODE, Answer, Proxy, lose_answer, node_error, pass_on, verdict, writing
 
 ODD_TEXT = 'a b+c&d=%20/?#"\\ Ü€😀'
 
@@ -147,19 +147,59 @@ class Publishing(unittest.TestCase):
             (Answer(200, b"<html>Sign in</html>"), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(200, b"OK", dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(200, b"{}", dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(200, b'{"once":true}'), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(200, b'{"once":false}', dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(200, b'{"once":true', dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(200, b"[true]", dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(200, b"null", dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(200, b"", dict(OF_NODE)), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(204, b""), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(307, b"", {"Location": "/ping"}), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(403, b'{"message":"Forbidden"}'), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(421, b'{"message":"OTHER_CLUSTER"}'), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(503, b'{"message":"FULL"}', verdict("false", "never")), "unknown", "UNEXPECTED_ANSWER"),
+            (Answer(503, b"<html>", OF_NODE | verdict("false", "never")), "unknown", "UNEXPECTED_ANSWER"),
             (Answer(502, b"<html>\xff Bad Gateway</html>"), "unknown", "UNEXPECTED_ANSWER"),
-            (node_error(503, "TIMED_OUT"), "unknown", "TIMED_OUT"),
-            (node_error(503, "OF_A_LATER_RELEASE"), "unknown", "OF_A_LATER_RELEASE"),
-            (node_error(503, "DISK_FULL"), "not stored", "DISK_FULL"),
         ]
         for answer, outcome, code in cases:
             # A wait beyond the timeout ends the call at once.
             answer.headers["Retry-After"] = "3600"
             shop = driver.client(**Proxy(cluster, "/publish", [answer]).settings("shop"))
             expect(shop.publish("invoices", "x"), outcome=outcome, code=code)
+
+    @with_each_library
+    def test_another_program_or_a_torn_answer_confirms_nothing(self, driver, cluster):
+        start = b"HTTP/1.1 200 OK\r\nX-NSQ-Content-Type: nsq; version=1.0\r\n"
+        script = [
+            writing(b"SSH-2.0-OpenSSH_9.2\r\n"),
+            writing(b"\0\0\0\x12\0\0\0\x01E_BAD_PROTOCOL"),
+            writing(start + b'Content-Length: 99\r\n\r\n{"once":true}'),
+            writing(start + b'Transfer-Encoding: chunked\r\n\r\nd\r\n{"once":true}\r\n'),
+        ]
+        for step in script:
+            shop = driver.client(**Proxy(cluster, "/publish", [step, node_error(400, "END")]).settings("shop"))
+            expect(shop.publish("invoices", "x"), outcome="unknown", code="END")
+
+    @with_each_library
+    def test_a_refusal_is_judged_by_its_status_and_headers_and_never_by_its_code(self, driver, cluster):
+        for status, code, headers, outcome, tries in [
+            (503, "OF_A_LATER_RELEASE", verdict("false", "elsewhere"), "refused", 2),
+            (503, "OF_A_LATER_RELEASE", verdict("false", "later"), "refused", 2),
+            (503, "OF_A_LATER_RELEASE", verdict("false", "never"), "refused", 1),
+            (503, "OF_A_LATER_RELEASE", verdict("true", "elsewhere"), "unknown", 2),
+            (503, "OF_A_LATER_RELEASE", verdict("true", "later"), "unknown", 2),
+            (500, "OF_A_LATER_RELEASE", verdict("true", "never"), "unknown", 1),
+            (503, "OF_A_LATER_RELEASE", verdict("no", "tomorrow"), "unknown", 2),
+            (503, "OF_A_LATER_RELEASE", {}, "unknown", 2),
+            (418, "OF_A_LATER_RELEASE", verdict("true", "later"), "refused", 1),
+            (503, "DISK_FULL", verdict("true", "never"), "unknown", 1),
+            (503, "CALL_FORGOTTEN", verdict("false", "elsewhere"), "refused", 2),
+        ]:
+            # The second answer ends the call, which is `refused` only if the first has stored nothing.
+            proxy = Proxy(cluster, "/publish", [node_error(status, code, headers), node_error(400, "END")])
+            published = driver.client(**proxy.settings("shop")).publish("invoices", "x")
+            self.assertEqual([published.outcome, len(proxy.requests)], [outcome, tries], (status, code, headers))
+            expect(published, code=code if tries == 1 else "END")
 
     @with_each_library
     def test_without_a_connection_nothing_is_stored(self, driver, cluster):

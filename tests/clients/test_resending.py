@@ -7,7 +7,7 @@ import nsquorum
 
 from cluster import shared_cluster
 from drivers import Driver, expect, play
-from proxy import Answer, Proxy, Request, node_error, pass_on
+from proxy import Answer, Proxy, Request, node_error, pass_on, verdict
 
 # A wait beyond the timeout ends the call at once.
 END_THE_CALL = {"Retry-After": "3600"}
@@ -52,7 +52,8 @@ class Resending(unittest.TestCase):
             pay(pass_on, outcome="ok", is_duplicate=False)
 
             pay(store_and_fail, outcome="unknown")
-            pay(node_error(503, "CALL_FORGOTTEN"), outcome="unknown", code="CALL_FORGOTTEN")
+            final = node_error(503, "OF_A_LATER_RELEASE", verdict("true", "never"))
+            pay(final, outcome="unknown", code="OF_A_LATER_RELEASE")
             self.assertEqual(pay(pass_on, outcome="ok", is_duplicate=False).age_s(), 0)
 
         # Each call has another trace context among its headers.

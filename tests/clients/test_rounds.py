@@ -40,6 +40,18 @@ class Rounds(unittest.TestCase):
         self.assertEqual([request.path for request in proxy.requests if not request.is_poll()], [])
 
     @with_each_library
+    def test_every_kind_of_result_travels_with_a_poll(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "fail", "later", "bury", "last")
+        proxy = Proxy(cluster, "/")
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=600)
+        for action in ("fail", "later", "bury"):
+            worker.settle(expect(worker.take(), body=action), action, reason="declined", delay=600)
+        worker.stop_after(worker.take())
+        self.assertEqual([request.actions() for request in shared_requests(proxy)], [["retry"], ["later"], ["bury"]])
+        self.assertEqual(cluster.states(topic), ["deferred", "deferred", "dead"])
+
+    @with_each_library
     def test_after_a_failed_shared_request_the_results_travel_alone(self, driver, cluster):
         def fail_shared(request):
             return node_error(503, "EXITING") if request.is_poll() and request.actions() else request.forward()

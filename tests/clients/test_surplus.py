@@ -1,7 +1,6 @@
 """What a faulty proxy sends beyond its answer is not the answer to any publish."""
 
 import asyncio
-import contextlib
 import json
 import socket
 import ssl
@@ -33,11 +32,6 @@ SURPLUS = ok("surplus")
 
 class KeptAlive(Request):
     protocol_version = "HTTP/1.1"
-
-    def handle(self) -> None:
-        # A client that closes with unread bytes resets the connection.
-        with contextlib.suppress(ConnectionError):
-            super().handle()
 
 
 class Secure(KeptAlive):

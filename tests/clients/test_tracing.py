@@ -87,6 +87,12 @@ class Tracing(unittest.TestCase):
                 expect(shop.publish(topic, "x", headers=headers), outcome="ok")
             self.assertEqual([message["headers"] for message in cluster.unfinished(topic)], all_headers)
 
+            topic = cluster.new_topic()
+            messages = [{"body": "x", "headers": headers} for headers in [*all_headers, {"a": "1"}]]
+            expect(shop.publish_messages(topic, messages), outcome="ok")
+            *untouched, traced = [message["headers"] for message in cluster.unfinished(topic)]
+            self.assertEqual([untouched, sorted(traced)], [all_headers, ["a", "traceparent"]])
+
         play(self, scene, is_traced=True)
 
     def test_the_context_passes_a_forwarding_node(self):

@@ -1,5 +1,6 @@
 """A worker settles as its handler says, keeps its leases, and stops without costing an attempt."""
 
+import functools
 import json
 import re
 import sys
@@ -8,12 +9,22 @@ import unittest
 from datetime import datetime
 from email.utils import formatdate
 
+import nsquorum
 from harness.processes import PATIENCE_S
 from harness.waiting import wait_for
 
 from cluster import BINARY, SLOW_RETRIES, Cluster, run, shared_cluster
 from drivers import Driver, expect, play, shared_drivers, with_each_library, with_each_library_but_go
 from proxy import OF_NODE, Answer, HeldAnswer, Proxy, lose_answer, pass_on
+
+SMALL_BUDGET = 1 << 20
+# See docs/reference/limits.md.
+BUDGET_PER_DEFERRED = 256
+
+
+@functools.cache
+def node_with_limits():
+    return Cluster(count=1, flags=["--max-req-timeout=10m", "--msg-timeout=4s", "--max-msg-timeout=10s"])
 
 
 class Working(unittest.TestCase):
@@ -63,13 +74,12 @@ class Working(unittest.TestCase):
             self.assertEqual(delay_s(no_wait), 0)
 
     def test_a_delay_that_the_node_cuts_is_logged_with_its_limit(self):
-        cluster = Cluster(count=1, flags=["--max-req-timeout=10m"])
-        self.addCleanup(cluster.close)
+        cluster = node_with_limits()
 
         def warnings(driver, action, delay_s):
             topic = cluster.new_topic()
             cluster.publish(topic, "x")
-            worker = driver.client(**cluster.settings("billing")).worker(topic)
+            worker = driver.client(**cluster.settings("billing")).worker(topic, lease=10)
             message = worker.take()
             worker.stop_after(message, action=action, delay=delay_s)
             self.assertEqual(cluster.states(topic), ["deferred"])
@@ -166,25 +176,68 @@ class Working(unittest.TestCase):
         worker.stop_after(expect(worker.take(), body='{"key":"a","n":2}'))
 
     @with_each_library
-    def test_results_share_a_request_and_an_impossible_burial_spoils_none(self, driver, cluster):
+    def test_results_share_a_request_and_a_bad_one_is_logged_and_harms_no_other(self, driver, cluster):
+        def spoil_second_receipt(request):
+            answer = json.loads(request.forward().body)
+            answer["messages"][1]["receipt"] = "spoilt"
+            return Answer(200, json.dumps(answer).encode(), OF_NODE)
+
         topic = cluster.new_topic()
-        cluster.publish(topic, *"abcde")
+        cluster.publish(topic, "first", "invalid", "gone", "buried", "good")
         held = HeldAnswer()
-        proxy = Proxy(cluster, "/settle", [held])
-        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=5, typed_reasons=False)
-        first, buried, *others = [worker.take() for _ in range(5)]
+        proxy = Proxy(cluster, "/", [spoil_second_receipt, held])
+        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=5, lease=600, typed_reasons=False)
+        messages = {message.body: message for message in [worker.take() for _ in range(5)]}
+        cluster.settle(topic, proxy.deliveries()[2], "finish")
         worker.ask_to_stop()
-        worker.settle(first, "fail", reason="declined")
+        worker.settle(messages["first"], "fail", reason="declined")
         wait_for("the first result", held.arrived.is_set)
-        worker.settle(buried, "bury", reason="declined")
-        for message in others:
-            worker.settle(message, "fail", reason="declined")
+        worker.settle(messages["buried"], "bury", reason="declined")
+        for body in ("invalid", "gone", "good"):
+            worker.settle(messages[body], "fail", reason="declined")
         wait_for("the handlers' ends", lambda: len(driver.log_lines("the handler failed", topic)) == 4)
         held.released.set()
         worker.stop_after()
-        self.assertGreater(max(len(json.loads(request.body)["items"]) for request in proxy.requests), 1)
-        self.assertEqual([message["failure"]["reason"] for message in cluster.unfinished(topic)], ["declined"] * 5)
-        self.assertTrue(driver.log_lines("cannot bury", buried.id, topic))
+
+        self.assertGreater(max(len(request.items()) for request in proxy.requests), 1)
+        self.assertEqual({request.answer.status for request in proxy.requests}, {200})
+        failed = [message for message in cluster.unfinished(topic) if message.get("failure")]
+        reasons = {message["id"]: message["failure"]["reason"] for message in failed}
+        self.assertEqual(reasons, {messages[body].id: "declined" for body in ("first", "buried", "good")})
+        for body, note in [("invalid", "is refused"), ("gone", "found no lease"), ("buried", "cannot bury")]:
+            self.assertTrue(driver.log_lines(note, topic, messages[body].id), note)
+        self.assertEqual(driver.log_lines("cannot bury", topic, messages["good"].id), [])
+
+    def test_later_spends_no_attempt_although_the_node_has_no_room_for_requeues(self):
+        cluster = Cluster(count=1, flags=[f"--memory-budget={SMALL_BUDGET}"])
+        self.addCleanup(cluster.close)
+        with nsquorum.Client(**cluster.settings("shop")) as shop:
+            reminders = [nsquorum.Outgoing("reminder", delay=3600)] * (SMALL_BUDGET // BUDGET_PER_DEFERRED)
+            shop.publish_batch(cluster.new_topic(), reminders)
+
+        def scene(driver):
+            topic = cluster.new_topic({"max_attempts": "1"})
+            cluster.publish(topic, "x")
+            worker = driver.client(**cluster.settings("billing")).worker(topic, lease=600)
+            message = expect(worker.take(), attempts=1, is_last_attempt=True)
+            worker.settle(message, "later", delay=0)
+            worker.stop_after(expect(worker.take(), id=message.id, attempts=1))
+            self.assertEqual(cluster.unfinished(topic), [])
+            self.assertTrue(driver.log_lines("too many messages wait for their time", message.id, topic))
+
+        play(self, scene)
+
+    @with_each_library
+    def test_a_malformed_answer_settles_nothing_and_starts_no_handler(self, driver, cluster):
+        topic = cluster.new_topic()
+        cluster.publish(topic, "x")
+        to_polls = [b'{"messages":[{"id":"1"}]}', b'{"messages":7}']
+        to_results = [b"{}", b'{"results":[]}', b'{"results":["done","done"]}']
+        script = [Answer(200, body, OF_NODE) for body in to_polls]
+        script += [pass_on, *[Answer(200, body, OF_NODE) for body in to_results]]
+        worker = driver.client(**Proxy(cluster, "/", script).settings("billing")).worker(topic, lease=600)
+        worker.stop_after(expect(worker.take(), body="x"))
+        self.assertEqual(cluster.unfinished(topic), [])
 
     @with_each_library
     def test_a_worker_outlasts_a_proxys_answers(self, driver, cluster):
@@ -197,8 +250,7 @@ class Working(unittest.TestCase):
         self.assertEqual(cluster.unfinished(topic), [])
 
     def test_a_lease_is_extended_up_to_the_servers_limit(self):
-        cluster = Cluster(count=1, flags=["--msg-timeout=4s", "--max-msg-timeout=10s"])
-        self.addCleanup(cluster.close)
+        cluster = node_with_limits()
 
         def scene(driver):
             topic = cluster.new_topic(SLOW_RETRIES)

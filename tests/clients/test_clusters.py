@@ -1,0 +1,239 @@
+"""A client stays with the cluster that first served it, and follows only a successor.
+
+Each address is a proxy, so a scene can put another cluster behind it while all scenes share the nodes.
+"""
+
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from harness.waiting import wait_for
+
+from cluster import Cluster
+from drivers import expect, play
+from proxy import HeldAnswer, Proxy, node_error, pass_on, with_short_wait
+
+FOLLOWS = "follows another cluster"
+BELONGS = "belongs to another cluster"
+DOWN = node_error(503, "RECOVERING")
+END = node_error(400, "END")
+# A client gives its cluster up only after a round of failures, so one round shows too little.
+ROUNDS = 2
+
+
+def address_of(cluster):
+    return Proxy(cluster, "/", usual_step=with_short_wait)
+
+
+def client_of(driver, *proxies):
+    return driver.client(servers=[proxy.url for proxy in proxies], token=proxies[0].cluster.token("app"))
+
+
+def refusals(proxy, path):
+    """The requests to `path` that a node has sent away."""
+    answered = [request for request in proxy.requests if request.answer and request.path.startswith(path)]
+    return [request for request in answered if request.answer.status == 421]
+
+
+def until_sent_away(proxy):
+    def has_refused_both():
+        return min(len(refusals(proxy, path)) for path in ("/publish", "/receive")) >= ROUNDS
+
+    wait_for("refusals of a publish and of a poll", has_refused_both)
+
+
+def said_gone(requests):
+    return [request for request in requests if request.headers["X-NSQ-Cluster-Gone"]]
+
+
+def as_follower(request):
+    answer = request.forward()
+    answer.headers["x-nsq-not-leader"] = "true"
+    return answer
+
+
+class Clusters(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        with ThreadPoolExecutor() as threads:
+            cls.own = Cluster(count=1)
+            other = threads.submit(Cluster, count=1)
+            backup = f"--from={cls.own.back_up()}"
+            restored = threads.submit(Cluster, count=1, restore=[backup])
+            drill = threads.submit(Cluster, count=1, restore=[backup, "--drill"])
+        cls.other, cls.restored, cls.drill = other.result(), restored.result(), drill.result()
+        for cluster in (cls.own, cls.other, cls.restored, cls.drill):
+            cls.addClassCleanup(cluster.close)
+
+    def topic_also_in(self, *clusters):
+        """In each of these clusters, one message waits."""
+        topic = self.own.new_topic()
+        for cluster in clusters:
+            cluster.configure(topic)
+            cluster.publish(topic, "foreign")
+        return topic
+
+    def expect_untouched(self, cluster, topic):
+        found = [(message["state"], message["attempts"]) for message in cluster.unfinished(topic)]
+        self.assertEqual(found, [("waiting", 0)])
+
+    def expect_one_warning(self, driver, stale):
+        # The line about a request that keeps failing may quote the node's error, which has the same words.
+        lines = [line for line in driver.log_lines(BELONGS, stale.address) if "other_cluster" not in line]
+        self.assertEqual(len(lines), 1, lines)
+
+    def test_a_stale_address_gets_and_gives_nothing_while_the_own_cluster_is_down(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            home, stale = address_of(self.own), address_of(self.other)
+            app = client_of(driver, home, stale)
+            expect(app.publish(topic, "first"), outcome="ok")
+            home.usual_step = None
+            call = app.begin_publish(topic, "second")
+            worker = app.worker(topic)
+            until_sent_away(stale)
+            self.assertNotEqual(worker.health().state, "denied")
+            home.usual_step = with_short_wait
+            expect(call.take(), outcome="ok")
+            worker.settle(expect(worker.take(), body="first"))
+            worker.stop_after(expect(worker.take(), body="second"))
+            self.expect_untouched(self.other, topic)
+            self.expect_one_warning(driver, stale)
+            self.assertEqual(driver.log_lines(FOLLOWS, home.address), [])
+
+        play(self, scene)
+
+    def test_most_addresses_may_be_stale_without_a_denial_or_a_doubt(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            home, *stale = address_of(self.own), address_of(self.other), address_of(self.other)
+            home.script = iter([pass_on, *[DOWN] * ROUNDS, END])
+            app = client_of(driver, home, *stale)
+            expect(app.publish(topic, "first"), outcome="ok")
+            expect(app.publish(topic, "second"), outcome="refused", code="END")
+            self.expect_untouched(self.other, topic)
+            for proxy in stale:
+                self.expect_one_warning(driver, proxy)
+
+        play(self, scene)
+
+    def test_a_restored_cluster_is_followed_at_another_address_and_the_older_one_is_left_for_good(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.restored)
+            old, new = address_of(self.own), address_of(self.restored)
+            shop = client_of(driver, old, new)
+            expect(shop.publish(topic, "first"), outcome="ok")
+            worker = client_of(driver, old, new).worker(topic)
+            worker.settle(expect(worker.take(), body="first"))
+            self.own.until_states(topic)
+            old.usual_step = None
+            expect(shop.publish(topic, "second"), outcome="ok")
+            worker.settle(expect(worker.take(), body="foreign"))
+            worker.stop_after(expect(worker.take(), body="second"))
+            self.assertEqual(len(driver.log_lines(FOLLOWS, new.address)), 2, "one line for each client")
+
+            old.usual_step = pass_on
+            new.script = iter([DOWN] * ROUNDS)
+            expect(shop.publish(topic, "third"), outcome="ok")
+            self.assertTrue(refusals(old, "/publish"))
+            self.assertEqual([self.own.states(topic), self.restored.states(topic)], [[], ["waiting"]])
+
+        play(self, scene)
+
+    def test_a_late_answer_of_the_older_cluster_does_not_lead_back(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.restored)
+            held = HeldAnswer()
+            proxy = Proxy(self.own, "/", [held])
+            shop = client_of(driver, proxy)
+            late = shop.begin_publish(topic, "late")
+            wait_for("the held answer", held.arrived.is_set)
+            proxy.node = self.restored.nodes[0]
+            expect(shop.publish(topic, "first"), outcome="ok")
+            name = proxy.requests[-1].answer.headers["x-nsq-cluster"]
+            held.released.set()
+            expect(late.take(), outcome="ok")
+            expect(shop.publish(topic, "second"), outcome="ok")
+            self.assertEqual(proxy.requests[-1].headers["X-NSQ-Cluster"], name)
+            self.assertEqual(driver.log_lines(FOLLOWS, proxy.address), [])
+
+        play(self, scene)
+
+    def test_the_search_for_a_leader_does_not_move_to_a_restored_cluster(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.restored)
+            follower, restored = Proxy(self.own, "/", usual_step=as_follower), address_of(self.restored)
+            shop = client_of(driver, follower, restored)
+            for _ in range(3):
+                expect(shop.publish(topic, "x"), outcome="ok")
+            self.assertEqual([ping.answer.status for ping in restored.pings], [421])
+            self.expect_untouched(self.restored, topic)
+
+        play(self, scene)
+
+    def test_a_drill_is_not_followed_even_at_the_same_address_nor_a_stranger_in_its_place(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.drill, self.other)
+            home, drill, stale = address_of(self.own), address_of(self.drill), address_of(self.other)
+            app = client_of(driver, home, drill, stale)
+            expect(app.publish(topic, "first"), outcome="ok")
+            home.node = self.drill.nodes[0]
+            call = app.begin_publish(topic, "second")
+            worker = app.worker(topic)
+            until_sent_away(stale)
+            for path in ("/publish", "/receive"):
+                self.assertTrue(said_gone(refusals(home, path)))
+            self.assertEqual(said_gone(drill.requests + stale.requests), [])
+            home.node = self.own.nodes[0]
+            expect(call.take(), outcome="ok")
+            worker.settle(expect(worker.take(), body="first"))
+            worker.stop_after(expect(worker.take(), body="second"))
+            self.expect_untouched(self.drill, topic)
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
+    def test_a_cluster_that_is_made_anew_at_the_same_address_is_followed(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            home = address_of(self.own)
+            shop = client_of(driver, home)
+            expect(shop.publish(topic, "first"), outcome="ok")
+            worker = client_of(driver, home).worker(topic)
+            worker.settle(expect(worker.take(), body="first"))
+            self.own.until_states(topic)
+            home.node = self.other.nodes[0]
+            expect(shop.publish(topic, "second"), outcome="ok")
+            worker.settle(expect(worker.take(), body="foreign"))
+            worker.stop_after(expect(worker.take(), body="second"))
+            self.assertEqual(self.other.unfinished(topic), [])
+            self.assertEqual(len(driver.log_lines(FOLLOWS, home.address)), 2, "one line for each client")
+
+        play(self, scene)
+
+    def test_a_stranger_at_one_former_address_is_not_followed_while_another_is_only_down(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            reused, kept = address_of(self.own), address_of(self.own)
+            reused.script = iter([pass_on, DOWN])
+            shop = client_of(driver, reused, kept)
+            for _ in range(2):
+                expect(shop.publish(topic, "x"), outcome="ok")
+            reused.node = self.other.nodes[0]
+            kept.script = iter([DOWN] * (ROUNDS + 1))
+            expect(shop.publish(topic, "x"), outcome="ok")
+            self.assertGreaterEqual(len(refusals(reused, "/publish")), ROUNDS)
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
+    def test_a_stranger_at_the_only_known_address_is_not_followed_while_the_own_cluster_has_another(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            reused, unused = address_of(self.own), address_of(self.own)
+            shop = client_of(driver, reused, unused)
+            expect(shop.publish(topic, "x"), outcome="ok")
+            reused.node = self.other.nodes[0]
+            expect(shop.publish(topic, "x"), outcome="ok")
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
