@@ -88,7 +88,8 @@ func (c *call) ask(ctx context.Context, req request, read func([]byte) bool) err
 			c.staysUnknown = failed.isUnknown
 			return &Refused{failed.code, failed.detail}
 		}
-		if attempts%failuresPerWarning == 0 {
+		// An address of another cluster has had its one warning.
+		if attempts%failuresPerWarning == 0 && failed.kind != foreign {
 			c.cluster.log.Warn("a request keeps failing", "attempts", attempts, "code", failed.code, "detail", failed.detail)
 		}
 		if cause == nil || failed.isAnswerOfNode || !cause.isAnswerOfNode {
@@ -145,7 +146,8 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	} else if isSeeking && failed.code == "FORWARDING_NODE" {
 		failed.kind = forwarding
 	}
-	failed.detail += fmt.Sprintf(" (at %s%s)", target.authority, req.path)
+	// The address comes first, because a node's detail may end with a command to copy.
+	failed.detail = fmt.Sprintf("at %s%s: %s", target.authority, req.path, failed.detail)
 	c.awayUntil[target] = time.Now().Add(failed.retryAfter)
 	if failed.isUnknown {
 		c.hasUnknownAttempt = true
