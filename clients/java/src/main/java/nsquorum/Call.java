@@ -116,7 +116,8 @@ final class Call {
                     cause = failure;
                     causeDetail = detail;
                 }
-                if (failures % FAILURES_PER_WARNING == 0) {
+                // An address of another cluster is logged only once.
+                if (failures % FAILURES_PER_WARNING == 0 && !ofOtherClusters.contains(node)) {
                     Log.warning("%s has failed %d times: %s: %s", request.path(), failures, failure.code, detail);
                 }
                 long now = Time.now();

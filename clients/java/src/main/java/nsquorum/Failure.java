@@ -80,8 +80,9 @@ final class Failure extends Exception {
         return response == null ? 0 : Time.retryAfterMs(response.headers().get("Retry-After"));
     }
 
+    /** The node's text comes last, because it can end with a command for people to copy. */
     String detail(Node node, Request request) {
-        return getMessage() + " (at " + node.authority() + request.path() + ")";
+        return "at " + node.authority() + request.path() + ": " + getMessage();
     }
 
     private static Kind kindOf(Response refusal) {
