@@ -13,8 +13,6 @@ MALFORMED = (ValueError, LookupError, TypeError, AttributeError, RecursionError)
 
 # The id and the number of duplicates, each if the node says.
 Confirmation = tuple[str | None, int | None]
-# The node's sentences for the log, each with the place of its item.
-Notes = list[tuple[int, str]]
 
 
 def typed(value: object, kind: type[T]) -> T:
@@ -51,7 +49,8 @@ def read_message(item: Any, lease_ends_at: float, extend_at: float) -> Message:
     )
 
 
-def read_notes(answer: Any, item_count: int) -> Notes:
+def read_notes(answer: Any, item_count: int) -> list[tuple[int, str]]:
+    """The node's sentences for the log, each with the place of its item."""
     places = places_in(answer, item_count)
     return [(places.index(note["item"]), typed(note["text"], str)) for note in answer.get("notes", [])]
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from ._answers import Notes, read_granted_s, read_message, read_notes, typed
+from ._answers import read_granted_s, read_message, read_notes, typed
 from ._async_transport import AsyncTransport
 from ._cluster import Cluster
 from ._health import Contact
@@ -150,7 +150,7 @@ class Channel:
             with contextlib.suppress(Error):
                 await call.ask(self._settle_request([]), lambda answer: read_notes(answer, 0))
 
-    def _note_settled(self, call: Call, settlements: list[Settlement], notes: Notes) -> None:
+    def _note_settled(self, call: Call, settlements: list[Settlement], notes: list[tuple[int, str]]) -> None:
         self.pace.note_round_trip(time.monotonic() - call.tried_at)
         for place, text in notes:
             log.warning("message %s of %s: %s", settlements[place].job.message.id, self.topic, text)

@@ -189,7 +189,8 @@ class Call:
             self.unknown_since = self.tried_at_by_lease_clock
 
     def _failed(self, request: Request, send: Send, sent: dict[str, str], failure: Failure) -> Failure:
-        failure.detail += f" (at {send.node.authority}{request.path})"
+        # The address comes first, because a node's detail may end with a command to copy.
+        failure.detail = f"at {send.node.authority}{request.path}: {failure.detail}"
         if failure.kind is Kind.OTHER_CLUSTER:
             self._rejected_names[send.node] = sent.get(NAME_HEADER)
         if failure.may_have_stored:
