@@ -16,7 +16,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.processes import PATIENCE_S, Server
-from harness.waiting import wait_for
+from harness.waiting import until
 
 from cluster import Cluster, new_folder, without_nodes
 from drivers import HERE, LIBRARIES, expect, play, shared_drivers
@@ -27,8 +27,8 @@ CALLS = int(os.environ.get("NSQUORUM_CALLS", "100000"))
 PARTITION_S = float(os.environ.get("NSQUORUM_PARTITION_SECONDS", "60"))
 SEED = int(os.environ.get("NSQUORUM_SEED", "0"))
 CALLERS_OF_A_LIBRARY = 16
-# Every call fails several times during a partition.
-CALL_TIMEOUT_S = PARTITION_S / 6
+# A partition must be longer, so that calls fail and are resent.
+CALL_TIMEOUT_S = 10
 RESEND_PAUSE_S = 0.05
 LOSS = 0.01
 # These calls have equal bodies, so one can take the id that another has left.
@@ -80,7 +80,15 @@ class Calls(unittest.TestCase):
             for library in LIBRARIES
             for first in range(CALLERS_OF_A_LIBRARY)
         ]
-        wait_for("the first results", lambda: len(self.tries["ok"]) - before > len(numbers) // 4, pause_s=0.005)
+
+        def are_at_work():
+            for caller in callers:
+                if caller.done():
+                    caller.result()
+            counts = {outcome: len(bodies) for outcome, bodies in self.tries.items()}
+            return counts["ok"] - before > len(numbers) // 4 or counts
+
+        until(are_at_work, "the first calls have results")
         with fault():
             for caller in callers:
                 caller.result(10 * PATIENCE_S)
