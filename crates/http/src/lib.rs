@@ -11,6 +11,7 @@
 //! The folders, in reading order:
 //! - `requests`: rewrites requests that Go's server accepts and hyper refuses.
 //! - `access`: finds out who calls, checks their rights, and writes the audit trail.
+//! - `reply`: makes answers and refusals.
 
 mod accepting;
 mod access;
@@ -22,7 +23,6 @@ mod gate;
 mod handshake;
 mod nsqadmin;
 mod places;
-mod prospect;
 mod remote;
 mod reply;
 mod requests;
@@ -48,9 +48,8 @@ pub use nsqadmin::{PossibleTombstone, is_from_nsqadmin};
 pub use nsquorum_api::Effect;
 pub use nsquorum_protocol::{InvalidQuery, Query};
 pub use places::{ClientMachine, Place};
-pub use prospect::Prospect;
 pub use remote::RemoteClient;
-pub use reply::{HttpError, Reply, RoutedReply};
+pub use reply::{HttpError, Prospect, Reply, RoutedReply};
 #[cfg(any(test, fuzzing))]
 pub use requests::hostile;
 pub use room::{CommonRoom, PortRoom};

@@ -313,6 +313,12 @@ impl TopicState {
         self.queue.delete_topic(step);
     }
 
+    fn release_kept(&mut self, below: Seq, step: &Step<'_>) {
+        let may_be_asked = step.has_level_18() && !self.queue.released().is_empty();
+        let calls_from = may_be_asked.then(|| self.calls.lowest_first()).flatten();
+        self.queue.release_kept(below, calls_from, step.time);
+    }
+
     fn apply_event(&mut self, event: Event, header: &BatchHeader, step: &mut Step<'_>) {
         match event {
             Event::CreateChannel { name } => self.queue.create_channel(name, step),
@@ -369,11 +375,7 @@ impl TopicState {
                 let decision = self.queue.release_key(seq, force, self.config.settings(), step);
                 step.effects.push(Effect::Decided(decision));
             }
-            Event::Release { below } => {
-                let may_be_asked = step.has_level_18() && !self.queue.released().is_empty();
-                let calls_from = may_be_asked.then(|| self.calls.lowest_first()).flatten();
-                self.queue.release_kept(below, calls_from, step.time);
-            }
+            Event::Release { below } => self.release_kept(below, step),
             Event::Configure {
                 channel,
                 changes,

@@ -394,7 +394,7 @@ fn a_repeated_batch_stores_the_message_whose_key_was_released() {
 
 #[test]
 fn after_the_dedup_window_a_repeated_call_stores_its_released_message_and_no_other() {
-    for (words, stored) in [("a", "a a"), ("a b", "a b a")] {
+    for (words, again, stored) in [("a", "a/x/again", "a other a"), ("a b", "a/x/again b", "a b other a")] {
         let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1s&max_attempts=1"));
         let let_window_pass = |rig: &mut Rig| {
             for _ in 0..5 {
@@ -409,10 +409,10 @@ fn after_the_dedup_window_a_repeated_call_stores_its_released_message_and_no_oth
         rig.held(worker).into_iter().for_each(|seq| rig.finish(worker, seq));
         let_window_pass(&mut rig);
         assert_eq!(rig.count("/topic/release_key?id=0000000000000001"), 1);
-        rig.publish("other");
+        rig.call(8, 0, "other").unwrap();
         let_window_pass(&mut rig);
-        rig.call(7, 0, words).unwrap();
-        assert_eq!(rig.stored().replace(" other", ""), stored);
+        rig.call(7, 0, again).unwrap();
+        assert_eq!(rig.stored(), stored);
     }
 }
 
@@ -423,8 +423,8 @@ fn a_repeated_batch_stores_its_released_message_and_none_without_a_key() {
     let worker = rig.subscribe("billing", 1);
     rig.end(worker, 1, REQ);
     assert_eq!(rig.count("/topic/release_key?id=0000000000000001"), 1);
-    assert_eq!(rig.call(7, 50, "a/x b"), checked(3, 1));
-    assert_eq!(rig.call(7, 90, "a/x b"), checked(3, 2));
+    assert_eq!(rig.call(7, 50, "a/x/again b"), checked(3, 1));
+    assert_eq!(rig.call(7, 90, "a/x/again b"), checked(3, 2));
     assert_eq!(rig.stored(), "a b a");
 }
 

@@ -593,7 +593,7 @@ fn an_itemized_request_does_what_it_can_and_a_later_without_room_spends_no_attem
         ("max_attempts=1", later, crate::Shortfall::NotStored, 1),
         ("http_receive=on", bury, crate::Shortfall::NotBuried, 2),
     ] {
-        let mut rig = Rig::with(settings, limits.clone(), 4 << 20);
+        let mut rig = Rig::with(settings, limits, 4 << 20);
         rig.publish("a");
         let token = rig.receive_as(7);
         assert!(ask(&mut rig, Some(token), step, Settling::default()).is_err());
@@ -609,7 +609,8 @@ fn an_itemized_request_does_what_it_can_and_a_later_without_room_spends_no_attem
             ask(&mut rig, Some(token), step, itemized),
             Ok(Answer::Settled(vec![settled]))
         );
-        rig.pass_ms(BACKOFF_MS);
+        // What only the leader knows becomes due at a whole second.
+        rig.pass_ms(BACKOFF_MS + 1000);
         rig.settle();
         assert_eq!(rig.receive_as(8).attempts.get(), attempts, "{settings}");
     }

@@ -86,11 +86,17 @@ fn without_a_kept_log_only_unfinished_messages_are_found() {
 }
 
 #[test]
-fn a_peek_at_a_damaged_entry_ends_with_an_error() {
+fn a_peek_at_a_damaged_entry_reports_the_replica_which_makes_way_if_there_is_another() {
     let mut rig = Rig::new("");
     rig.publish("a");
     rig.group.log.damaged_entry = Some(rig.last_applied());
+    rig.roles.set_only_replica(true);
     assert_eq!(rig.refusal("/messages?from=begin"), ErrorCode::Unavailable);
+    assert_eq!(rig.unreadable, 1);
+    rig.roles.set_only_replica(false);
+    let _answer = rig.start("/messages?from=begin");
+    rig.settle();
+    assert_eq!(rig.roles.leads(), None);
 }
 
 #[test]

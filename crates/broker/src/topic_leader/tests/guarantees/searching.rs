@@ -67,20 +67,6 @@ fn keys_are_found_without_the_log_and_an_unreadable_log_is_never_called_searched
 }
 
 #[test]
-fn a_leader_that_cannot_read_for_a_peek_reports_its_replica_and_makes_way() {
-    let mut rig = Rig::new("");
-    rig.publish("a");
-    rig.group.log.damaged_entry = Some(rig.last_applied());
-    rig.group.log.is_cached = false;
-    rig.restart();
-    rig.lead_again();
-    let _answer = rig.start("/messages?count=1");
-    rig.settle();
-    assert_eq!(rig.unreadable, 1);
-    assert_eq!(rig.roles.leads(), None);
-}
-
-#[test]
 fn searches_and_settings_wait_for_a_majority_and_lists_do_not() {
     let mut rig = Rig::new(DEDUP);
     rig.publish("a");

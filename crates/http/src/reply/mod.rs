@@ -1,12 +1,15 @@
 //! Answers in nsqd's manner.
 
+mod prospect;
+
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{ALLOW, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, RETRY_AFTER};
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 
-use crate::{Prospect, Request, Resolution, Response};
+pub use self::prospect::Prospect;
+use crate::{Request, Resolution, Response};
 
 const NSQ_CONTENT_TYPE: HeaderName = HeaderName::from_static("x-nsq-content-type");
 const JSON: &str = "application/json; charset=utf-8";
