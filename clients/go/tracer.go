@@ -15,11 +15,14 @@ type Tracer interface {
 	StartProcess(ctx context.Context, server, topic, channel string, message *Message) (_ context.Context, end func(err error))
 }
 
+// traceValueMax is what a message has room for, in bytes.
+const traceValueMax = 2048
+
 // traceHeaders lets the node add the context to each message that has room for it.
 func traceHeaders(trace map[string]string) (lines string) {
 	for _, name := range []string{"traceparent", "tracestate"} {
-		// A control character would break the request.
-		if value := trace[name]; value != "" && strings.IndexFunc(value, unicode.IsControl) < 0 {
+		// A control character would break the request, and a proxy may refuse a long header.
+		if value := trace[name]; value != "" && len(value) <= traceValueMax && strings.IndexFunc(value, unicode.IsControl) < 0 {
 			lines += "X-NSQ-" + name + ": " + value + "\r\n"
 		}
 	}

@@ -18,6 +18,9 @@ else:
     TRACER = trace.get_tracer("nsquorum")
     PROPAGATOR = TraceContextTextMapPropagator()
 
+# No message has room for more, and a proxy may refuse a long header.
+VALUE_LENGTH_MAX = 2048
+
 
 def attributes_of(operation: str, topic: str, node: Node) -> dict[str, str | int]:
     return server_attributes(node) | {
@@ -52,7 +55,7 @@ def sending(topic: str, call: Call, batch_count: int | None) -> Iterator[dict[st
         context: dict[str, str] = {}
         PROPAGATOR.inject(context)
         try:
-            yield {f"X-NSQ-{name.capitalize()}": value for name, value in context.items() if value}
+            yield {f"X-NSQ-{name}": value for name, value in context.items() if 0 < len(value) <= VALUE_LENGTH_MAX}
         except Exception as error:
             span.set_attribute("error.type", error.code if isinstance(error, Error) else type_name(error))
             raise

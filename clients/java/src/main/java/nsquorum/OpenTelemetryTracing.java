@@ -18,6 +18,8 @@ import java.util.function.Supplier;
 
 /** Spans for publishes and handlers. */
 final class OpenTelemetryTracing extends Tracing {
+    // No message has room for more, and a proxy may refuse a long header.
+    private static final int VALUE_LENGTH_MAX = 2048;
     private static final W3CTraceContextPropagator PROPAGATOR = W3CTraceContextPropagator.getInstance();
     private static final boolean HAS_GET_OR_NOOP = Arrays.stream(GlobalOpenTelemetry.class.getMethods())
             .anyMatch(method -> method.getName().equals("getOrNoop"));
@@ -84,6 +86,7 @@ final class OpenTelemetryTracing extends Tracing {
             Map<String, String> headers = new HashMap<>();
             Context context = Context.root().with(span);
             PROPAGATOR.inject(context, headers, (all, name, value) -> all.put("X-NSQ-" + name, value));
+            headers.values().removeIf(value -> value.length() > VALUE_LENGTH_MAX);
             return headers;
         }
 
