@@ -102,6 +102,85 @@ class Clusters(unittest.TestCase):
 
         play(self, scene)
 
+    def test_a_new_client_waits_for_its_first_address_while_the_others_disagree(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
+            first.usual_step = DOWN
+            expect(client_of(driver, first, stale, third).publish(topic, "x", timeout=1), outcome="not stored")
+            third.pings.clear()
+            call = client_of(driver, first, stale, third).begin_publish(topic, "first")
+            worker = client_of(driver, first, stale, third).worker(topic)
+            wait_for("two rounds of pings for each client", lambda: len(third.pings) >= 2 * ROUNDS)
+            self.assertEqual(stale.requests + third.requests + first.pings, [])
+            self.assertEqual({ping.headers["X-NSQ-Cluster"] for ping in stale.pings}, {"unknown"})
+            first.usual_step = with_short_wait
+            expect(call.take(), outcome="ok")
+            worker.stop_after(expect(worker.take(), body="first"))
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
+    def test_a_new_client_takes_the_name_on_which_the_answering_addresses_agree(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
+            first.usual_step = DOWN
+            stale.ping_step = None
+            expect(client_of(driver, first, stale, third).publish(topic, "x"), outcome="ok")
+            self.assertEqual([request.answer.status for request in stale.requests], [421])
+            self.assertEqual([len(proxy.pings) for proxy in (first, third)], [0, 1])
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
+    def test_a_new_client_goes_on_without_a_name_if_no_address_gives_one_or_it_has_only_two(self):
+        def scene(driver):
+            topic = self.own.new_topic()
+            for count, pings in [(2, 0), (3, 1)]:
+                first, *others = [address_of(self.own) for _ in range(count)]
+                first.usual_step = DOWN
+                for proxy in others:
+                    proxy.ping_step = DOWN
+                expect(client_of(driver, first, *others).publish(topic, "x"), outcome="ok")
+                self.assertEqual([request.headers["X-NSQ-Cluster"] for request in others[0].requests], [None])
+                self.assertEqual({len(proxy.pings) for proxy in others}, {pings})
+
+        play(self, scene)
+
+    def test_a_new_client_sends_nothing_if_its_time_ends_before_all_addresses_have_answered(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            first, stale, slow = address_of(self.own), address_of(self.other), address_of(self.own)
+            first.usual_step = DOWN
+            slow.ping_step = HeldAnswer()
+            self.addCleanup(slow.ping_step.released.set)
+            shop = client_of(driver, first, stale, slow)
+            expect(shop.publish(topic, "x", timeout=2), outcome="not stored")
+            slow.ping_step = pass_on
+            first.usual_step = pass_on
+            expect(shop.publish(topic, "x"), outcome="ok")
+            self.assertEqual(stale.requests, [])
+
+        play(self, scene)
+
+    def test_another_cluster_is_the_cause_only_if_nothing_else_has_failed(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            home, *stale = address_of(self.own), address_of(self.other), address_of(self.other)
+            shop = client_of(driver, home, *stale)
+            expect(shop.publish(topic, "x"), outcome="ok")
+            blaming = driver.log_lines("OTHER_CLUSTER")
+            home.usual_step = None
+            # The fifth failure is logged, and is that of a stale address.
+            expect(shop.publish(topic, "x", timeout=3), outcome="unknown", code="NO_ANSWER")
+            self.assertEqual(driver.log_lines("OTHER_CLUSTER"), blaming)
+            home.usual_step = pass_on
+            home.node = self.drill.nodes[0]
+            expect(shop.publish(topic, "y", timeout=2), outcome="not stored", code="OTHER_CLUSTER")
+
+        play(self, scene)
+
     def test_most_addresses_may_be_stale_without_a_denial_or_a_doubt(self):
         def scene(driver):
             topic = self.topic_also_in(self.other)

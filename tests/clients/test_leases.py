@@ -221,6 +221,18 @@ class Leases(unittest.TestCase):
         self.assertIn("its lease was lost", cluster.unfinished(topic)[0]["failure"]["reason"])
 
     @with_each_library
+    def test_a_handler_that_ends_after_its_unconfirmed_lease_is_logged_once(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/", usual_step=failing("extend"))
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S)
+        message = worker.take()
+        until_sent(proxy, "extend", after=time.monotonic() + SHORT_LEASE_S)
+        worker.stop_after(message)
+        self.assertEqual(len(driver.log_lines("lost the lease", message.id, topic)), 1)
+        self.assertEqual(cluster.unfinished(topic), [])
+
+    @with_each_library
     def test_a_handler_that_may_give_up_does_not_take_over_a_repeat(self, driver, cluster):
         topic = cluster.new_topic(SLOW_RETRIES)
         cluster.publish(topic, "x")

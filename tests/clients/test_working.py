@@ -90,9 +90,9 @@ class Working(unittest.TestCase):
                 [warning] = warnings(driver, action, 7200)
                 self.assertIn("from 7200 s to 600 s", warning)
                 self.assertEqual(warnings(driver, action, 600), [])
-            # The other libraries refuse a delay that no node can keep.
-            if driver.name == "go":
-                [warning] = warnings(driver, "later", 100 * 24 * 3600)
+            # No node can keep these delays. The second is nearly the largest duration of Go.
+            for days in (50, 100_000):
+                [warning] = warnings(driver, "later", days * 24 * 3600)
                 self.assertIn("to 600 s", warning)
 
         play(self, scene)
