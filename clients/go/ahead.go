@@ -35,12 +35,12 @@ func (w *Worker) dispatch() {
 		j := w.waiting[0]
 		switch {
 		case w.isStopping():
-			w.giveBack(j)
+			w.returnUnstarted(j)
 		case w.running < w.options.Concurrency:
 			w.running++
 			w.spawn(func() { w.handle(j) })
 		case time.Since(j.arrivedAt) >= waitMax:
-			w.giveBack(j)
+			w.returnUnstarted(j)
 			// With this estimate, the worker fetches no more ahead.
 			w.handlerTime = larger(w.handlerTime, w.timeAhead(roundTripMax)+1)
 		default:
@@ -51,7 +51,7 @@ func (w *Worker) dispatch() {
 	}
 }
 
-func (w *Worker) giveBack(j *job) {
+func (w *Worker) returnUnstarted(j *job) {
 	j.isWaiting = false
 	w.submit(item{Receipt: j.lease.receipt, Action: "return", job: j})
 }

@@ -36,7 +36,7 @@ type call struct {
 	seekingLeft int
 	// When each node that has failed may be asked again, by its Retry-After.
 	awayUntil map[*node]time.Time
-	// The cluster's name that each node has turned away.
+	// For each node that has answered 421, the cluster that the request had named.
 	rejections map[*node]string
 	// When the first attempt began whose outcome is unknown. A resend inherits it.
 	unknownSince      time.Time
@@ -63,8 +63,8 @@ func (c *call) ask(ctx context.Context, req request, read func([]byte) bool) err
 	c.awayUntil, c.rejections = map[*node]time.Time{}, map[*node]string{}
 	denying := map[*node]bool{}
 	pause := pauseFirst
-	// A node's last answer, or else the last failure.
-	var cause *failure
+	// The cause is a node's latest answer, or else the latest failure. Both are a 421 only if all failures are.
+	var cause, latest *failure
 	for attempts := 1; ; attempts++ {
 		token := c.cluster.token.get()
 		failed := c.attempt(ctx, target, token, req, read, attempts > 1)
@@ -88,12 +88,14 @@ func (c *call) ask(ctx context.Context, req request, read func([]byte) bool) err
 			c.staysUnknown = failed.isUnknown
 			return &Refused{failed.code, failed.detail}
 		}
-		// An address of another cluster has had its one warning.
-		if attempts%failuresPerWarning == 0 && failed.kind != foreign {
-			c.cluster.log.Warn("a request keeps failing", "attempts", attempts, "code", failed.code, "detail", failed.detail)
+		if latest == nil || latest.kind == foreign || failed.kind != foreign {
+			latest = failed
 		}
-		if cause == nil || failed.isAnswerOfNode || !cause.isAnswerOfNode {
-			cause = failed
+		if cause == nil || cause.kind == foreign || latest.isAnswerOfNode || !cause.isAnswerOfNode {
+			cause = latest
+		}
+		if attempts%failuresPerWarning == 0 {
+			c.cluster.log.Warn("a request keeps failing", "attempts", attempts, "code", latest.code, "detail", latest.detail)
 		}
 		var wait time.Duration
 		target, wait = c.soonest(target.following, smaller(failed.retryAfter, retryAfterElsewhereMax))
@@ -107,8 +109,8 @@ func (c *call) ask(ctx context.Context, req request, read func([]byte) bool) err
 
 // attempt returns nil for a success.
 func (c *call) attempt(ctx context.Context, target *node, token string, req request, read func([]byte) bool, isRetry bool) *failure {
-	c.triedNode = target
-	c.triedAt = time.Now()
+	failed := c.cluster.checkAgreement(ctx, target)
+	c.triedNode, c.triedAt = target, time.Now()
 	if c.mayBeStored() && req.path == publishPath {
 		setAge(req.body, c.unknownSince)
 	}
@@ -125,7 +127,10 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	// Until every address has failed, the client's cluster may be at one of them.
 	clusterName, clusterHeaders := c.cluster.membership.headers(target, len(c.awayUntil) == len(c.cluster.nodes), c.rejections)
 	silence := req.wait + silenceMax + time.Duration(len(req.body))*silencePerByte
-	answer, failed := target.send(ctx, req.encode(target.authority, token, headers+clusterHeaders), silence)
+	var answer *response
+	if failed == nil {
+		answer, failed = target.send(ctx, req.encode(target.authority, token, headers+clusterHeaders), silence)
+	}
 	if failed == nil {
 		defer recycle(answer.body)
 		isServed := answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer.body.Bytes())

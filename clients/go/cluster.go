@@ -20,6 +20,8 @@ const (
 	seeksLeaderHeader = "X-NSQ-Seeks-Leader: true\r\n"
 )
 
+var ping = request{method: http.MethodGet, path: "/ping", query: url.Values{"wait": {"false"}}}
+
 // A cluster chooses the node that gets a request first.
 type cluster struct {
 	nodes        []*node
@@ -117,9 +119,8 @@ func (c *cluster) seekLeader(ctx context.Context, topic string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	ping := request{method: http.MethodGet, path: "/ping", query: url.Values{"wait": {"false"}}, headers: seeksLeaderHeader}
 	name, headers := c.membership.headers(next, false, nil)
-	answer, failed := next.send(ctx, ping.encode(next.authority, c.token.get(), headers), limit)
+	answer, failed := next.send(ctx, ping.encode(next.authority, c.token.get(), headers+seeksLeaderHeader), limit)
 	if failed == nil {
 		c.membership.noteAnswer(next, name, answer, false)
 	}

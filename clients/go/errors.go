@@ -33,4 +33,4 @@ func (e *Unavailable) Error() string { return e.Code + ": " + e.Detail }
 func (e *Unavailable) Unwrap() error { return e.cause }
 
 // ErrStuck ends a worker whose handlers ignore their HandlerTimeout. Only ending the process gets rid of them.
-var ErrStuck = errors.New("STUCK: all handlers have been overdue for a whole lease: restart the process")
+var ErrStuck = errors.New("STUCK: all running handlers have been overdue for a whole lease: restart the process")

@@ -55,10 +55,10 @@ type job struct {
 	isWaiting bool
 	isRunning bool
 	// It is zero while the handler has no limit.
-	overdueAt    time.Time
-	isOverdue    bool
-	isGivenBack  bool
-	isLossLogged bool
+	overdueAt          time.Time
+	isOverdue          bool
+	isCancelledByClose bool
+	isLossLogged       bool
 	// Whether IsLeaseLost has ever returned true.
 	hasSeenLoss bool
 }
@@ -137,7 +137,7 @@ func (w *Worker) handle(j *job) {
 		endSpan(err)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if j.isGivenBack {
+		if j.isCancelledByClose {
 			delete(w.held, j)
 		} else {
 			w.submit(result)
@@ -161,7 +161,7 @@ func chosenBy(err error) (result item) {
 		}
 	case errors.As(err, &later) && later != nil:
 		result.Action = "later"
-		result.Delay = durationText(later.Delay)
+		result.Delay = durationText(smaller(later.Delay, delayMax))
 	case errors.As(err, &bury) && bury != nil:
 		result.Action = "bury"
 	}
@@ -179,8 +179,11 @@ func (w *Worker) endJob(j *job, result item, err error, details []any) (item, er
 	w.running--
 	w.noteHandlerTime(time.Since(j.beganAt))
 	w.dispatch()
+	if j.lease.hasEnded() && !j.isLossLogged {
+		lines.add(w.log.Warn, lostLeaseWarning, "id", j.identity.id)
+	}
 	result.Receipt, result.job = j.lease.receipt, j
-	if j.isGivenBack {
+	if j.isCancelledByClose {
 		return item{}, errClosed
 	}
 	if err == nil && j.mayFinish() {

@@ -7,7 +7,8 @@ const (
 	// The pause after a failed renewal.
 	renewalPause = time.Second
 	// How often a worker looks at its leases and its handlers.
-	workerTick = 100 * time.Millisecond
+	workerTick       = 100 * time.Millisecond
+	lostLeaseWarning = "lost the lease of a message, so another worker may get it"
 )
 
 type lease struct {
@@ -94,7 +95,7 @@ func (w *Worker) watchHandlers() (isStuck bool) {
 		if j.runsWithoutLease() && !j.isLossLogged {
 			j.isLossLogged = true
 			j.cancel()
-			lines.add(w.log.Warn, "lost the lease of a message, so another worker may get it", "id", j.identity.id)
+			lines.add(w.log.Warn, lostLeaseWarning, "id", j.identity.id)
 		}
 		if !j.isRunning || j.overdueAt.IsZero() || time.Now().Before(j.overdueAt) {
 			continue

@@ -1,8 +1,11 @@
 package nsquorum
 
 import (
+	"context"
 	"net/http"
+	"strings"
 	"sync"
+	"time"
 )
 
 // A membership keeps a client with the cluster that has first served it. Each request names that cluster, and the node
@@ -11,13 +14,46 @@ type membership struct {
 	log Logger
 
 	mu sync.Mutex
-	// It is empty until a cluster has served the client.
+	// It is empty until a cluster has served the client, or the addresses have agreed on one.
 	name string
 	// The nodes at which any answer has had the name.
 	homes map[*node]bool
 }
 
-// headers also returns the name that they carry. rejections has the name that each node has turned away.
+// checkAgreement lets a client without a cluster go past its first address only if all others name the same cluster,
+// which the client then takes. Otherwise a stale address would win the client whenever the first one is down.
+func (c *cluster) checkAgreement(ctx context.Context, target *node) *failure {
+	if name, _ := c.membership.headers(target, false, nil); name != "" || target == c.nodes[0] || len(c.nodes) <= 2 {
+		return nil
+	}
+	var name string
+	var claims []string
+	homes, names := map[*node]bool{}, map[string]bool{}
+	for _, node := range c.nodes[1:] {
+		answer, failed := node.send(ctx, ping.encode(node.authority, c.token.get(), "X-NSQ-Cluster: unknown\r\n"), silenceMax)
+		if failed == nil && answer.Header.Get("X-Nsq-Cluster") != "" {
+			name = answer.Header.Get("X-Nsq-Cluster")
+			homes[node], names[name] = true, true
+			claims = append(claims, node.authority+" to "+name)
+		}
+	}
+	// A dial can notice the deadline before the context does.
+	if deadline, ok := ctx.Deadline(); ctx.Err() != nil || (ok && time.Until(deadline) <= 0) {
+		return &failure{code: "NO_ANSWER", detail: "the call has ended while it asked the addresses for their cluster"}
+	}
+	if len(names) > 1 {
+		detail := "the addresses belong to different clusters, so the client waits for its first address: "
+		return &failure{code: "OTHER_CLUSTER", detail: detail + strings.Join(claims, ", "), isAnswerOfNode: true}
+	}
+	c.membership.mu.Lock()
+	defer c.membership.mu.Unlock()
+	if c.membership.name == "" {
+		c.membership.name, c.membership.homes = name, homes
+	}
+	return nil
+}
+
+// headers also returns the name that they carry. rejections is the call's field of that name.
 func (m *membership) headers(target *node, haveAllFailed bool, rejections map[*node]string) (name, lines string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -68,7 +68,7 @@ func (r *Retry) Error() string { return r.Reason }
 
 // Later is an error with which a handler puts its message back, and spends no attempt. It may be wrapped.
 type Later struct {
-	// Delay is the least time that the message waits.
+	// Delay is the least time that the message waits. It is cut to about 49 days, and then to the node's limit.
 	Delay time.Duration
 	// Reason is shown to operators.
 	Reason string

@@ -43,9 +43,9 @@ func (w *Worker) reserve(settling int) poll {
 	if count <= 0 || w.isStopping() {
 		return poll{}
 	}
-	isAhead := w.running+len(w.waiting)+w.asked >= w.options.Concurrency
+	isAhead := w.running+len(w.waiting)+w.awaited >= w.options.Concurrency
 	reserved := larger(0, count-settling)
-	w.asked += count
+	w.awaited += count
 	w.reserved += reserved
 	return poll{count, reserved, isAhead}
 }
@@ -55,7 +55,7 @@ func (w *Worker) reserve(settling int) poll {
 func (w *Worker) exchange(asked poll, settled []item, answer channelAnswer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.asked -= asked.count
+	w.awaited -= asked.count
 	w.reserved -= asked.reserved
 	for _, item := range settled {
 		delete(w.held, item.job)
@@ -92,7 +92,7 @@ func (w *Worker) beginJob(j *job) (hasBegun bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if j.lease.hasEnded() || w.isStopping() {
-		w.giveBack(j)
+		w.returnUnstarted(j)
 		w.running--
 		w.dispatch()
 		return false
@@ -125,7 +125,7 @@ func (w *Worker) cancelHandlers() (count int) {
 			continue
 		}
 		count++
-		j.isGivenBack = true
+		j.isCancelledByClose = true
 		j.isOverdue = true
 		j.overdueAt = time.Now()
 		j.cancel()

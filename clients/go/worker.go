@@ -59,8 +59,8 @@ type Worker struct {
 	running int
 	// An estimate for the next handler. It is 0 until the first has returned.
 	handlerTime time.Duration
-	// The sums of the open polls' count and reserved.
-	asked, reserved int
+	// How many messages the open polls may bring, and how many free places are set aside for them.
+	awaited, reserved int
 	// Fewer than itemsMax results, which wait for the request before them.
 	results    []item
 	isSettling bool
