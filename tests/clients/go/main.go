@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"math"
 	"os"
 	"sync"
 	"time"
@@ -191,13 +190,7 @@ func (c command) publishOptions() *nsquorum.PublishOptions {
 	return &nsquorum.PublishOptions{DedupKey: c.DedupKey, OrderKey: c.OrderKey, Delay: duration(c.Delay), Headers: c.Headers}
 }
 
-// duration gives the largest Duration for a time that does not fit.
-func duration(seconds float64) time.Duration {
-	if seconds >= time.Duration(math.MaxInt64).Seconds() {
-		return math.MaxInt64
-	}
-	return time.Duration(seconds * float64(time.Second))
-}
+func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
 
 func orNull(text string) any {
 	if text == "" {
