@@ -147,10 +147,10 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// The first message of the call with this id.
+    /// The first message of the call with this id. If a released key let it store again, that of the later time.
     pub fn first_of(&self, id: u128) -> Option<Seq> {
         let first = self.first_tries.firsts.get(&id);
-        first.or(self.repeats.firsts.get(&id)).copied()
+        first.max(self.repeats.firsts.get(&id)).copied()
     }
 
     /// The lowest first message of all calls. It goes through all of them.

@@ -113,6 +113,11 @@ impl PipelinedPublisher {
         self.send_held();
     }
 
+    /// Whether an unanswered publish is a duplicate that waits for a consumer, and may fail after seconds.
+    pub fn has_waiting_duplicate(&self) -> bool {
+        self.publisher.has_waited_within(self.sent.len() + self.held.len())
+    }
+
     /// See [`Publisher::leave`].
     pub fn leave(&mut self) {
         self.publisher.leave();

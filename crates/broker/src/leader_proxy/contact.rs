@@ -282,6 +282,13 @@ impl LeaderProxy {
                     publish.answer_client(result);
                 }
             }
+            FromLeader::AnswerWaits { number } => {
+                if let Ok(index) = self.publishes.binary_search_by_key(&number, number_of)
+                    && let Some(place) = &self.publishes[index].connection_place
+                {
+                    place.note_waiting();
+                }
+            }
             FromLeader::EventsStored { last } => {
                 let mut first = self.context.next.event - self.events.len() as u64;
                 while first <= last && self.events.pop_front().is_some() {

@@ -267,11 +267,6 @@ impl PublishTicket {
         Self { answer }
     }
 
-    /// Whether the answer is there.
-    pub fn is_answered(&self) -> bool {
-        !self.answer.is_empty()
-    }
-
     /// The same answer, with what is known of the dedup keys.
     pub async fn receipt(self) -> Result<Receipt, PublishError> {
         self.answer.await.unwrap_or(Err(PublishError::EndedHere))

@@ -40,6 +40,8 @@ struct ConnectionState {
     failed_from: AtomicU64,
     /// The highest position that is [`Overdue::Late`].
     late_through: AtomicU64,
+    /// The highest position whose answer has had to wait for a consumer.
+    waiting_through: AtomicU64,
     end: OnceLock<ProducerEnd>,
     /// Only a TCP connection of this node has it.
     spare_room: Option<Arc<SpareRoom>>,
@@ -107,6 +109,14 @@ impl Publisher {
         self.last.clone()
     }
 
+    /// Whether the answer to one of the last `count` publishes has had to wait for a consumer. Not once the
+    /// producer has left, because it repeats nothing then.
+    pub(crate) fn has_waited_within(&self, count: usize) -> bool {
+        let waiting_through = self.last.state.waiting_through.load(Ordering::Relaxed);
+        let has_left = self.last.state.end.get() == Some(&ProducerEnd::Left);
+        !has_left && waiting_through > self.last.position.saturating_sub(count as u64)
+    }
+
     /// The producer has closed its connection without hearing of a failure. It may never send its publishes again, so
     /// they are not shed. Does nothing after [`fail`](Self::fail).
     pub fn leave(&self) {
@@ -131,6 +141,7 @@ impl ConnectionPlace {
             refused_at: AtomicU64::new(u64::MAX),
             failed_from: AtomicU64::new(u64::MAX),
             late_through: AtomicU64::new(0),
+            waiting_through: AtomicU64::new(0),
             end: OnceLock::new(),
             spare_room,
         };
@@ -145,6 +156,10 @@ impl ConnectionPlace {
 
     pub(crate) fn refuse(&self) {
         self.state.refused_at.fetch_min(self.position, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_waiting(&self) {
+        self.state.waiting_through.fetch_max(self.position, Ordering::Relaxed);
     }
 
     pub(crate) fn is_behind_refusal(&self) -> bool {

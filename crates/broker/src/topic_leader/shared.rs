@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_storage::ENTRY_HEADER_BYTES;
 use nsquorum_topic::SessionId;
 
@@ -73,6 +74,18 @@ impl Shared<'_> {
             PublishAnswer::Node { session, number } => {
                 self.send_to_incarnation(session, FromLeader::Answer { number, result });
             }
+        }
+    }
+
+    /// Tells the connection of a publish that its answer waits for a consumer.
+    pub(super) fn announce_wait(&mut self, publish: &Publish) {
+        if let Some(place) = &publish.connection_place {
+            place.note_waiting();
+        }
+        if let PublishAnswer::Node { session, number } = publish.answer
+            && self.context.feature_level >= FeatureLevel::CURRENT
+        {
+            self.send_to_incarnation(session, FromLeader::AnswerWaits { number });
         }
     }
 

@@ -27,6 +27,7 @@ impl Framed<FromLeader> {
         let content = match &self.content {
             FromLeader::Lead => Content::Lead(messages::Nothing {}),
             FromLeader::Answer { number, result } => Content::PublishAnswer(publish_answer_to_wire(*number, result)),
+            FromLeader::AnswerWaits { number } => Content::AnswerWaits(messages::AnswerWaits { number: *number }),
             FromLeader::EventsStored { last } => Content::EventsStored(messages::EventsStored { last: *last }),
             FromLeader::Subscribed { subscription, result } => Content::Subscribed(messages::Subscribed {
                 subscription: subscription.0,
@@ -64,6 +65,7 @@ impl FromLeader {
                 number: answer.number,
                 result: publish_result_from_wire(answer)?,
             },
+            Content::AnswerWaits(messages::AnswerWaits { number }) => Self::AnswerWaits { number },
             Content::EventsStored(messages::EventsStored { last }) => Self::EventsStored { last },
             Content::Subscribed(messages::Subscribed { subscription, result }) => Self::Subscribed {
                 subscription: SubscriptionId(subscription),

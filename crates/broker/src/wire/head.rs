@@ -56,6 +56,7 @@ const fn is_from_leader(content: &Content) -> bool {
     match content {
         Content::Deliver(_)
         | Content::PublishAnswer(_)
+        | Content::AnswerWaits(_)
         | Content::EventsStored(_)
         | Content::Lead(_)
         | Content::Subscribed(_)

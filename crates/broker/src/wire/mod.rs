@@ -230,6 +230,8 @@ pub(crate) enum FromLeader {
     Lead,
     /// What became of a publish.
     Answer { number: u64, result: PublishResult },
+    /// The answer to a publish waits for a consumer.
+    AnswerWaits { number: u64 },
     /// All events up to this number are in the log.
     EventsStored { last: u64 },
     /// What became of a [`ToLeader::Subscribe`], or of a subscriber in a claim that was not attached.
@@ -288,7 +290,11 @@ impl FromLeader {
                 reply: Reply::Operation(_),
                 ..
             } => Class::Bulk,
-            Self::Lead | Self::Answer { .. } | Self::EventsStored { .. } | Self::Reply { .. } => Class::Control,
+            Self::Lead
+            | Self::Answer { .. }
+            | Self::AnswerWaits { .. }
+            | Self::EventsStored { .. }
+            | Self::Reply { .. } => Class::Control,
         }
     }
 }

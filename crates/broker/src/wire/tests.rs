@@ -428,6 +428,7 @@ fn every_from_leader() -> Vec<FromLeader> {
     let results = every_publish_result().into_iter();
     let mut all = vec![
         FromLeader::Lead,
+        FromLeader::AnswerWaits { number: 7 },
         FromLeader::EventsStored { last: 8 },
         FromLeader::Emptied {
             subscription: SUBSCRIPTION,

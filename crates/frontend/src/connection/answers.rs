@@ -17,8 +17,6 @@ use crate::config::Corruption;
 
 /// A client that has taken nothing for so long does not read.
 const STALL_TIME_MAX: Duration = Duration::from_secs(1);
-/// Far above the usual difference between the answers of two topics.
-const SLOW_PUBLISH: Duration = Duration::from_millis(100);
 
 impl Machine {
     /// What the first unanswered command waits for.
@@ -31,20 +29,8 @@ impl Machine {
         }
     }
 
-    /// Whether the oldest publish has waited so long that it may well fail.
-    pub(crate) fn has_slow_publish(&self, now: Monotonic) -> bool {
-        matches!(self.replies.front(), Some(Reply::Publish(publish)) if publish.received + SLOW_PUBLISH <= now)
-    }
-
-    /// A later publish is stored while a slow one waits, such as a duplicate of a held message. If that one fails, the
-    /// client repeats all later ones. So no further publish is executed until it has its answer.
-    pub(crate) fn hold_publishes(&mut self) {
-        self.holds_publishes = true;
-    }
-
     /// The result of the oldest publish.
     pub(crate) fn published(&mut self, result: Result<(), PublishError>, now: Monotonic) {
-        self.holds_publishes = false;
         let Some(Reply::Publish(publish)) = self.replies.pop() else {
             unreachable!("a result arrives only for the publish that is awaited");
         };

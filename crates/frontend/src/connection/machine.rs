@@ -105,8 +105,8 @@ pub(crate) struct Machine {
     pub(super) publish_failure: Option<Box<PublishError>>,
     /// Whether the connection uses a topic that has had a timeout lately, as the shell last saw.
     pub(super) is_limited: bool,
-    /// Until the oldest publish has its answer.
-    pub(super) holds_publishes: bool,
+    /// Whether a duplicate waits for a consumer, as the shell last saw.
+    pub(super) has_waiting_duplicate: bool,
     pub(super) congestion: Congestion,
     /// When the large command that is arriving has to be complete.
     pub(super) command_by: Option<Monotonic>,
@@ -161,7 +161,7 @@ impl Machine {
             waits_for_room: false,
             publish_failure: None,
             is_limited: false,
-            holds_publishes: false,
+            has_waiting_duplicate: false,
             congestion: Congestion::None,
             command_by: None,
             held: None,
@@ -228,7 +228,11 @@ impl Machine {
     }
 
     pub(super) fn has_back_pressure(&self) -> bool {
-        self.waits_for_room || self.admitting.is_some() || !self.replies.has_room(self.config.read_ahead_bytes_max())
+        let waits_behind_duplicate = self.has_waiting_duplicate && self.held.is_some();
+        waits_behind_duplicate
+            || self.waits_for_room
+            || self.admitting.is_some()
+            || !self.replies.has_room(self.config.read_ahead_bytes_max())
     }
 
     pub(super) const fn refused_bytes(&self) -> usize {
@@ -280,9 +284,9 @@ impl Machine {
         match command {
             Command::Identify(_) | Command::Auth(_) | Command::Sub { .. } => self.replies.is_empty() && has_room,
             // Nothing is stored any more once a publish has failed: the client will take everything behind it for
-            // failed, and send it again.
+            // failed, and send it again. Nor is anything stored behind a waiting duplicate, which may well fail.
             Command::Pub { .. } | Command::Mpub { .. } | Command::Dpub { .. } => {
-                has_room && !self.holds_publishes && !matches!(self.replies.front(), Some(Reply::Failed { .. }))
+                has_room && !self.has_waiting_duplicate && !matches!(self.replies.front(), Some(Reply::Failed { .. }))
             }
             Command::Cls | Command::LongDelay { .. } => has_room,
             Command::Fin(_) | Command::Req { .. } | Command::Touch(_) => {

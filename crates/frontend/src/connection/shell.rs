@@ -487,9 +487,7 @@ impl Shell {
         progress |= self.poll_authenticating(cx, now);
         progress |= self.poll_max_defer(cx, now);
         let had_begun = self.machine.has_begun();
-        if self.machine.has_slow_publish(now.monotonic) && self.tickets.iter().skip(1).any(PublishTicket::is_answered) {
-            self.machine.hold_publishes();
-        }
+        self.machine.has_waiting_duplicate = self.publisher.has_waiting_duplicate();
         while let Some(request) = self.machine.next(self.input.bytes(), self.input_ended, now) {
             progress = true;
             match request {

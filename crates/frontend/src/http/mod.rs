@@ -46,7 +46,7 @@ use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
 use tokio::sync::Semaphore;
 
-use self::client_cluster::{check_cluster, name_cluster};
+use self::client_cluster::{asks_for_cluster, check_cluster, name_cluster};
 use self::tombstones::TombstoneWatch;
 use self::worker_advice::with_advice;
 use crate::config::FrontendConfig;
@@ -403,7 +403,7 @@ impl Service for HttpFrontend {
         if is_of_libraries || matches!(endpoint, Endpoint::Pub | Endpoint::Mpub) {
             self.add_directions(&mut response, names.topic.as_deref());
         }
-        if is_of_libraries
+        if (is_of_libraries || asks_for_cluster(request))
             && status != StatusCode::MISDIRECTED_REQUEST
             && let Some(own) = self.broker.cluster_for_clients(self.admin.cluster)
         {

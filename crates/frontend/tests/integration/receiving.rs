@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::access::with_headers;
-use crate::node::{Client, TestNode, ok, topic, until_consumers, within};
+use crate::node::{Client, TestNode, ok, publish, topic, until_consumers, within};
 
 pub(crate) async fn post(node: &TestNode, path: &str, body: &str) -> (u16, Value) {
     let answer = with_headers(
@@ -375,11 +375,9 @@ async fn a_connection_whose_duplicate_waits_stores_no_further_publish() {
     assert_eq!(producer.frame().await, Some(ok()));
     let held = post(&node, RECEIVE, "").await.1;
     let next_body = async || post(&node, RECEIVE, "").await.1["messages"][0]["body"].take();
-    producer.publish(b"held").await;
-    producer.publish(b"a").await;
+    // The second one is not held back yet. It is delivered only after the first has begun to wait.
+    producer.send(&[publish(b"held"), publish(b"a")].concat()).await;
     assert_eq!(next_body().await, "YQ==");
-    // Only a publish that has waited for 100 ms holds others back.
-    tokio::time::sleep(std::time::Duration::from_millis(150)).await;
     producer.publish(b"c").await;
     post(&node, "/pub?topic=t", "b").await;
     assert_eq!(next_body().await, "Yg==");

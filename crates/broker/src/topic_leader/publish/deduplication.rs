@@ -193,8 +193,8 @@ impl Deduplication {
         if let Some((call, first)) = call.zip(first_of_call)
             && !is_released(first, &looked_up, known)
         {
-            if let Some(released) = unplaced_release(first, &looked_up, known) {
-                return Ok(Verdict::only(Err(PublishError::KeyReused(known.id(released)))));
+            if may_hide_release(first, &looked_up, known) {
+                return Ok(Verdict::only(Err(PublishError::CallForgotten)));
             }
             let mut verdict = self.calls.verdict_on_repeat(call, first, publish, known);
             // A consumer that retries by publishing can repeat an `Idempotency-Key`, but not a library's random id.
@@ -258,12 +258,11 @@ fn is_released(first: Seq, looked_up: &PublishKeys, known: &PublishInputs<'_>) -
     is_only_message || indexed(looked_up).into_iter().any(|seq| released.contains(seq))
 }
 
-/// A released message that may be of a repeated batch, although the index no longer says which of them it is.
-fn unplaced_release(first: Seq, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> Option<Seq> {
+/// Whether a released message may be of a repeated batch, although the index no longer says so.
+fn may_hide_release(first: Seq, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> bool {
     let mut first_keys = looked_up.iter().flatten().filter_map(|message| message.first.as_ref());
     let has_expired_key = first_keys.any(|answer| answer.row.is_none());
-    let released = known.state.queue.released().iter_from(first).next()?;
-    (has_expired_key && released < first.plus(looked_up.len() as u64)).then_some(released)
+    looked_up.len() > 1 && has_expired_key && known.state.queue.released().last() >= Some(first)
 }
 
 /// The messages of a call that was stored before. Those without a key follow its first.

@@ -106,6 +106,7 @@ impl HeldDuplicates {
             let error = waiting.error(shared.context);
             return shared.answer(waiting.publish, Err(error));
         }
+        shared.announce_wait(&waiting.publish);
         self.original_count += waiting.originals.len();
         self.waiting.push(waiting);
     }

@@ -411,8 +411,13 @@ fn after_the_dedup_window_a_repeated_call_stores_its_released_message_and_no_oth
         assert_eq!(rig.count("/topic/release_key?id=0000000000000001"), 1);
         rig.call(8, 0, "other").unwrap();
         let_window_pass(&mut rig);
-        rig.call(7, 0, again).unwrap();
+        rig.call(7, 50, again).unwrap();
         assert_eq!(rig.stored(), stored);
+        rig.ready(worker, 2);
+        rig.held(worker).into_iter().for_each(|seq| rig.finish(worker, seq));
+        let_window_pass(&mut rig);
+        rig.call(7, 90, again).unwrap();
+        assert_eq!(rig.stored(), stored, "one release stores once");
     }
 }
 
