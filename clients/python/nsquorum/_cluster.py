@@ -20,6 +20,15 @@ PING = Request("/ping", {"wait": "false"}, method="GET")
 SEEKS_LEADER = {"X-NSQ-Seeks-Leader": "true"}
 
 
+async def ping(transport: Transport, node: Node, headers: dict[str, str], deadline: float) -> Response:
+    """Silence gives an empty response."""
+    send = Send(node, PING.encode(node, headers), deadline, SILENCE_MAX_S)
+    response = await transport.send(send)
+    if isinstance(response, Failure) and send.address:
+        node.addresses.note_failure(send.address)
+    return Response() if isinstance(response, Failure) else response
+
+
 class Cluster:
     def __init__(self, nodes: list[Node], prefer_leader: bool) -> None:
         self.nodes = nodes
@@ -38,14 +47,10 @@ class Cluster:
             return
         is_healthy = False
         try:
-            send = Send(node, PING.encode(node, self.name.headers() | SEEKS_LEADER), now + limit_s, limit_s)
-            response = await transport.send(send)
-            if isinstance(response, Response):
-                is_healthy = response.status == 200
-                if not is_healthy and of_response(PING, response).kind is Kind.OTHER_CLUSTER:
-                    self.name.note_stranger(node)
-            elif send.address:
-                node.addresses.note_failure(send.address)
+            response = await ping(transport, node, self.name.headers() | SEEKS_LEADER, now + limit_s)
+            is_healthy = response.status == 200
+            if not is_healthy and of_response(PING, response).kind is Kind.OTHER_CLUSTER:
+                self.name.note_stranger(node)
         finally:
             self.routes.end_probe(topic, node, is_healthy=is_healthy)
 

@@ -179,6 +179,8 @@ class Dispatcher:
             settlement = Settlement(job, "return")
         else:
             settlement = await self._handling.run(job)
+        if settlement.action != "return" and job.message._lease.has_ended():
+            self._handling.log_lost_lease(job)
         self._running.remove(job)
         if job.is_given_back:
             self._release([settlement])
@@ -232,7 +234,7 @@ class Dispatcher:
             for job in self._running:
                 self._handling.watch(job)
             if self._is_blocked_for_good():
-                detail = f"all handlers of {self.name} have been overdue for a whole lease: restart the process"
+                detail = f"all running handlers of {self.name} have been overdue for a whole lease: restart the process"
                 raise Stuck("STUCK", detail)
             # `stop` cannot set the event from another thread.
             self._changed.set()

@@ -106,16 +106,20 @@ class Handling:
             f"the handler was cancelled after its handler_timeout of {self.options.handler_timeout_s} s"
         )
 
+    def log_lost_lease(self, job: Job) -> None:
+        if not job.is_loss_logged:
+            job.is_loss_logged = True
+            topic = self._channel.topic
+            log.warning("lost the lease of message %s of %s, so another worker may get it", job.message.id, topic)
+
     def watch(self, job: Job) -> None:
         """Logs a running handler's lost lease, and cancels the handler when it is overdue."""
-        message = job.message
         topic = self._channel.topic
-        if job.runs_without_lease() and not job.is_loss_logged:
-            job.is_loss_logged = True
-            log.warning("lost the lease of message %s of %s, so another worker may get it", message.id, topic)
+        if job.runs_without_lease():
+            self.log_lost_lease(job)
         if time.monotonic() >= job.overdue_at and not job.is_overdue:
             job.is_overdue = True
-            log.error("the handler of message %s of %s is overdue, so its lease is left to end", message.id, topic)
+            log.error("the handler of message %s of %s is overdue, so its lease is left to end", job.message.id, topic)
             if self._can_cancel and job.task:
                 job.is_cancelled = True
                 job.task.cancel()

@@ -52,8 +52,9 @@ class Contact:
             self.polls.note_unanswered(sent)
         if failure.kind is Kind.REFUSED:
             return
-        self.last_error = (Refused if failure.kind is Kind.DENIED else Unavailable)(failure.code, failure.detail)
         self._failures[node] = failure.kind
+        if failure.kind is not Kind.OTHER_CLUSTER or set(self._failures.values()) == {Kind.OTHER_CLUSTER}:
+            self.last_error = (Refused if failure.kind is Kind.DENIED else Unavailable)(failure.code, failure.detail)
         if list(self._failures.values()).count(Kind.DENIED) > self._node_count / 2:
             if self.state != "denied" and self.outlasts_denials():
                 log.warning("the worker of %s is denied, and keeps trying: %s", self._name, self.last_error)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
-from ._time import Duration, lease_clock, retry_after_seconds, seconds
+from ._time import SECONDS_MAX, Duration, lease_clock, retry_after_seconds, seconds
 
 
 @dataclass(eq=False)
@@ -98,13 +98,13 @@ class Later(Postponement):
     `delay` may be the text of a `Retry-After` header. Text that is neither seconds nor a date counts as 0.
     """
 
-    def __init__(self, delay: Duration | str | None = None, reason: str = "") -> None:
-        if isinstance(delay, str):
-            delay = retry_after_seconds(delay)
+    def __init__(self, delay: Duration | str | bytes | None = None, reason: str = "") -> None:
+        if isinstance(delay, str | bytes):
+            delay = retry_after_seconds(delay.decode("latin-1") if isinstance(delay, bytes) else delay)
         if isinstance(delay, timedelta):
             delay = delay.total_seconds()
         # The time until a deadline is negative once that has passed.
-        super().__init__(None if delay is None else max(delay, 0), reason)
+        super().__init__(None if delay is None else min(max(delay, 0), SECONDS_MAX), reason)
 
 
 class Bury(Exception):

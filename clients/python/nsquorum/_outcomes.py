@@ -49,4 +49,4 @@ class Unavailable(Error):
 
 
 class Stuck(Error):
-    """All handlers of a worker have been overdue for a whole lease. Only ending the process gets rid of them."""
+    """All running handlers of a worker have been overdue for a whole lease. Only ending the process ends them."""

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._cluster import SEEKS_LEADER, SILENCE_MAX_S, Cluster
+from ._cluster import SEEKS_LEADER, SILENCE_MAX_S, Cluster, ping
 from ._cluster_name import NAME_HEADER
 from ._failures import Failure, Kind, result_of
 from ._health import Contact
@@ -89,6 +89,8 @@ class Call:
         denying: set[Node] = set()
         pause_s = PAUSE_FIRST_S
         failure_count = 0
+        # Neither is ever the refusal of another cluster, which would hide an outage of the client's own.
+        last_failure: Failure | None = None
         last_answer: Failure | None = None
         while True:
             if time.monotonic() >= self.deadline:
@@ -112,20 +114,22 @@ class Call:
                 denying.clear()
             if result.kind is Kind.REFUSED or self._gives_up_on(denying):
                 raise Refused(result.code, result.detail)
-            if result.is_answer_of_node:
-                last_answer = result
+            if result.kind is not Kind.OTHER_CLUSTER:
+                last_failure = result
+                last_answer = result if result.is_answer_of_node else last_answer
+            cause = last_failure or result
             failure_count += 1
             if failure_count % FAILURES_PER_WARNING == 0:
                 # An address of another cluster is logged only once.
-                detail = "see the earlier warning" if result.kind is Kind.OTHER_CLUSTER else result.detail
-                log.warning("%s has failed %d times: %s: %s", request.path, failure_count, result.code, detail)
+                detail = "see the earlier warning" if cause.kind is Kind.OTHER_CLUSTER else cause.detail
+                log.warning("%s has failed %d times: %s: %s", request.path, failure_count, cause.code, detail)
             now = time.monotonic()
             self._away_until[node] = now + result.retry_after_s
             earliest = now + min(result.retry_after_s, RETRY_AFTER_ELSEWHERE_MAX_S)
             node = self._next_node(node, earliest)
             due = self._ready_at(node, earliest) + random.uniform(pause_s / 2, pause_s)
             if not await self._wait_until(due):
-                cause = last_answer or result
+                cause = last_answer or cause
                 raise Unavailable(cause.code, cause.detail, may_be_stored=self.unknown_since is not None)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
@@ -141,10 +145,28 @@ class Call:
         """The next node in turn among those that may be asked soonest."""
         return min(self.cluster.routes.after(failed), key=lambda node: self._ready_at(node, earliest))
 
+    async def _learn_name(self) -> Failure | None:
+        """Takes the name on which all addresses but the first agree, as far as they give one."""
+        others = self.cluster.nodes[1:]
+        answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, self.deadline) for node in others}
+        names = {node.authority: name for node in others if (name := answers[node].headers.get(NAME_HEADER.lower()))}
+        if len(set(names.values())) > 1:
+            detail = f"the addresses belong to different clusters, so the client waits for its first address: {names}"
+            return Failure(Kind.ELSEWHERE, "OTHER_CLUSTER", detail, is_answer_of_node=True)
+        if time.monotonic() + TICK_S >= self.deadline:
+            return Failure(Kind.ELSEWHERE, "NO_ANSWER", "the time ran out while asking the addresses for their cluster")
+        for node, answer in answers.items():
+            self.cluster.name.note_response(node, None, answer, is_served=True)
+        return None
+
     async def _attempt(
         self, node: Node, request: Request, read: Callable[[Any], T], is_retry: bool, is_seeking: bool
     ) -> T | Failure:
         self.tried_node = node
+        # Any address but the first may be stale. With only one such address, nothing can disagree.
+        is_doubtful = not self.cluster.name.text and node is not self.cluster.nodes[0] and len(self.cluster.nodes) > 2
+        if is_doubtful and (failure := await self._learn_name()):
+            return self._failed(request, Send(node, b"", self.deadline, 0), {}, failure)
         self.tried_at = time.monotonic()
         self.tried_at_by_lease_clock = lease_clock()
         if self.unknown_since is not None:
