@@ -87,15 +87,17 @@ final class Call {
         // Only the first round, so that a forwarding node remains the fallback when the cluster is down.
         int seekingCount = node.equals(cluster.preferred.get()) ? 0 : cluster.nodes.size();
         long pauseMs = PAUSE_FIRST_MS;
-        // A node's last answer, or else the last failure.
+        // The last of the failures with the most weight.
         Failure cause = null;
         String causeDetail = null;
         long failures = 0;
         for (long tried = 0; ; tried++) {
             String token = cluster.token.value();
             boolean isSeeking = tried < seekingCount;
-            Request sent = prepare(isSeeking ? request.seekingLeader() : request, node);
+            Request sent = isSeeking ? request.seekingLeader() : request;
             try {
+                cluster.checkAgreement(node, deadline, isCancelled);
+                sent = prepare(sent, node);
                 return attempt(node, sent, token, read, failures > 0);
             } catch (Failure failure) {
                 noteFailure(node, sent, failure);
@@ -110,15 +112,16 @@ final class Call {
                 switch (failure.kind) {
                     case REFUSED -> throw new Refused(failure.code, detail);
                     case DENIED -> noteDenial(node, token, new Refused(failure.code, detail));
-                    case CLUSTER_WIDE, LOCAL -> cluster.preferred.compareAndSet(node, next);
+                    case CLUSTER_WIDE, STRANGER, LOCAL -> cluster.preferred.compareAndSet(node, next);
                 }
-                if (cause == null || failure.isAnswerOfNode() || !cause.isAnswerOfNode()) {
+                if (cause == null || failure.weight() >= cause.weight()) {
                     cause = failure;
                     causeDetail = detail;
                 }
-                // An address of another cluster is logged only once.
-                if (failures % FAILURES_PER_WARNING == 0 && !ofOtherClusters.contains(node)) {
-                    Log.warning("%s has failed %d times: %s: %s", request.path(), failures, failure.code, detail);
+                if (failures % FAILURES_PER_WARNING == 0) {
+                    boolean isStranger = failure.kind == Failure.Kind.STRANGER;
+                    String reason = isStranger ? cause.code + ": " + causeDetail : failure.code + ": " + detail;
+                    Log.warning("%s has failed %d times: %s", request.path(), failures, reason);
                 }
                 long now = Time.now();
                 notBefore.put(node, now + failure.retryAfterMs());
@@ -184,7 +187,7 @@ final class Call {
         if (failure.response != null && !isFinal && failure.kind != Failure.Kind.CLUSTER_WIDE) {
             cluster.pools.get(node).leave(failure.response.address());
         }
-        if (failure.response != null && failure.response.isFromOtherCluster()) {
+        if (failure.kind == Failure.Kind.STRANGER) {
             ofOtherClusters.add(node);
         }
         caller.failed(sent, node, failure);

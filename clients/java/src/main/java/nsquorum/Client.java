@@ -3,6 +3,7 @@ package nsquorum;
 import io.opentelemetry.api.OpenTelemetry;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -62,7 +63,7 @@ public final class Client implements AutoCloseable {
 
     /** Returns once the text is stored, in UTF-8. */
     public Published publish(String topic, String body, PublishOptions options) throws Refused, Unavailable {
-        return publish(topic, new Outgoing(body, options).body(), options);
+        return publish(topic, Request.wellFormed(body).getBytes(StandardCharsets.UTF_8), options);
     }
 
     /** Stores all messages in their order, or none. */

@@ -1,8 +1,10 @@
 package nsquorum;
 
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Collectors;
 
 /** The nodes, and what all calls of a client know about them. */
@@ -31,6 +33,27 @@ final class Cluster {
         Response response = pools.get(node).send(sent, tokenValue, deadline);
         name.noteAnswer(sent, node, response);
         return response;
+    }
+
+    /** A client without a name would join any cluster. So all further addresses must agree before it uses one. */
+    void checkAgreement(Node target, long deadline, BooleanSupplier isCancelled) throws Failure {
+        if (name.isKnown() || nodes.size() <= 2 || target.equals(nodes.get(0))) {
+            return;
+        }
+        Map<Node, String> names = new LinkedHashMap<>();
+        for (Node node : nodes.subList(1, nodes.size())) {
+            try {
+                Response response = pools.get(node).send(ClusterName.QUESTION, token.value(), deadline);
+                names.put(node, response.headers().get(ClusterName.HEADER));
+            } catch (Failure noAnswer) {
+                // The address does not count.
+            }
+            if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
+                throw Failure.ofUnsent("NO_ANSWER", "timed out or interrupted while asking for the cluster's name");
+            }
+        }
+        names.values().removeIf(answered -> answered == null);
+        name.takeAgreed(names);
     }
 
     /** Moves the topic only to an address that answers a ping. Unlike a publish, a ping is safe to abandon. */

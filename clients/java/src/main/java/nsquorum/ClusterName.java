@@ -1,19 +1,34 @@
 package nsquorum;
 
 import java.util.HashSet;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** The name of the cluster that first served a client. Each request has it, so that other clusters do nothing. */
 final class ClusterName {
-    private static final String HEADER = "X-NSQ-Cluster";
+    static final String HEADER = "X-NSQ-Cluster";
+    static final Request QUESTION = Request.PING.withHeader(HEADER, "unknown");
 
     // The addresses at which an answer had the name.
     private final Set<Node> homes = new HashSet<>();
     private final Set<Node> reportedStrangers = ConcurrentHashMap.newKeySet();
-    // Null until a cluster has served the client.
+    // Null until a cluster has served the client, or its addresses have agreed on one.
     private String name;
+
+    synchronized boolean isKnown() {
+        return name != null;
+    }
+
+    synchronized void takeAgreed(Map<Node, String> names) throws Failure {
+        if (Set.copyOf(names.values()).size() > 1) {
+            var addresses = names.keySet().stream().map(Node::authority).toList();
+            throw Failure.ofUnsent("OTHER_CLUSTER", "the addresses " + String.join(", ", addresses)
+                    + " belong to different clusters, so the client waits for its first address");
+        }
+        names.forEach((node, answered) -> learn(null, answered, node, true));
+    }
 
     synchronized Request label(Request request) {
         return name == null ? request : request.withHeader(HEADER, name);
@@ -30,14 +45,14 @@ final class ClusterName {
             Log.warning("%s belongs to another cluster, and is skipped", node.authority());
         }
         String answered = response.isFromNode() ? response.headers().get(HEADER) : null;
-        if (answered != null && follow(sent.headers().get(HEADER), answered, node, response.status() == 200)) {
+        if (answered != null && learn(sent.headers().get(HEADER), answered, node, response.status() == 200)) {
             Log.warning("the client follows another cluster, which has answered at %s", node.authority());
         }
     }
 
-    /** Returns whether the client has left its cluster. A late answer to a request with a former name is no reason. */
-    private synchronized boolean follow(String sent, String answered, Node node, boolean hasServed) {
-        boolean isNew = hasServed && Objects.equals(sent, name) && !answered.equals(name);
+    /** Takes a first or a new name, but none from a late answer. Returns whether the client has left a cluster. */
+    private synchronized boolean learn(String sent, String answered, Node node, boolean mayTake) {
+        boolean isNew = mayTake && Objects.equals(sent, name) && !answered.equals(name);
         if (isNew) {
             name = answered;
             homes.clear();

@@ -48,7 +48,10 @@ final class Contact implements Caller {
         }
         failures.put(node, failure.kind);
         if (failure.kind != Failure.Kind.DENIED) {
-            lastError = new Unavailable(failure.code, failure.detail(node, sent), failure.mayHaveStored);
+            // An address of another cluster must not hide why the own cluster fails.
+            if (failure.kind != Failure.Kind.STRANGER || failures.values().stream().allMatch(failure.kind::equals)) {
+                lastError = new Unavailable(failure.code, failure.detail(node, sent), failure.mayHaveStored);
+            }
             boolean isDenied = Collections.frequency(failures.values(), Failure.Kind.DENIED) > nodeCount / 2;
             if (failures.size() == nodeCount && !isDenied) {
                 state = Health.State.UNREACHABLE;

@@ -14,6 +14,8 @@ final class Failure extends Exception {
         DENIED,
         /** Every node would answer the same, but only for a while. */
         CLUSTER_WIDE,
+        /** The address belongs to another cluster. */
+        STRANGER,
         /** Another address may help. */
         LOCAL
     }
@@ -24,7 +26,7 @@ final class Failure extends Exception {
     final Kind kind;
     final boolean mayHaveStored;
     final String code;
-    // Null after silence.
+    // Null without an answer.
     final transient Response response;
 
     private Failure(Kind kind, boolean mayHaveStored, String code, String detail, Response response) {
@@ -42,6 +44,10 @@ final class Failure extends Exception {
             return new Failure(Kind.DENIED, false, "BAD_CERTIFICATE", detail, null);
         }
         return new Failure(Kind.LOCAL, wasSent, "NO_ANSWER", detail, null);
+    }
+
+    static Failure ofUnsent(String code, String detail) {
+        return new Failure(Kind.LOCAL, false, code, detail, null);
     }
 
     static Failure ofResponse(Request request, Response response) {
@@ -72,8 +78,10 @@ final class Failure extends Exception {
         return new Failure(Kind.LOCAL, true, "UNEXPECTED_ANSWER", detail.replaceAll("\\p{C}", " "), response);
     }
 
-    boolean isAnswerOfNode() {
-        return !Set.of("NO_ANSWER", "UNEXPECTED_ANSWER", "BAD_CERTIFICATE").contains(code);
+    /** How well it explains a failed call. A node's answer says most, unless the node is of another cluster. */
+    int weight() {
+        boolean isAnswerOfNode = !Set.of("NO_ANSWER", "UNEXPECTED_ANSWER", "BAD_CERTIFICATE").contains(code);
+        return kind == Kind.STRANGER ? 0 : isAnswerOfNode ? 2 : 1;
     }
 
     long retryAfterMs() {
@@ -90,7 +98,7 @@ final class Failure extends Exception {
             return Kind.DENIED;
         }
         if (refusal.status() < 500) {
-            return refusal.isFromOtherCluster() ? Kind.LOCAL : Kind.REFUSED;
+            return refusal.isFromOtherCluster() ? Kind.STRANGER : Kind.REFUSED;
         }
         return switch (refusal.headers().getOrDefault("X-NSQ-Retry", "elsewhere")) {
             case "never" -> Kind.REFUSED;

@@ -57,6 +57,9 @@ record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler, 
             job.end();
             // An interrupt that the handler has left must not reach a logger or an exporter of spans.
             Thread.interrupted();
+            if (job.lease().mayBeLost()) {
+                job.reportLoss(settings.topic());
+            }
         }
         if (job.isGivenBack()) {
             throw new TimeoutException(Job.CANCELLED_BY_CLOSE);

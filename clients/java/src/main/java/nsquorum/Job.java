@@ -1,6 +1,7 @@
 package nsquorum;
 
 import java.util.Arrays;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** A message that has one of a worker's places, from its arrival until it is settled. */
 final class Job {
@@ -10,12 +11,12 @@ final class Job {
 
     final Delivery delivery;
     private final long arrivedAt = Time.now();
+    private final AtomicBoolean isLossReported = new AtomicBoolean();
     private Thread thread;
     private long beganAt;
     private long overdueSince = Time.NEVER;
     private boolean hasEnded;
     private boolean isGivenBack;
-    private boolean isLossReported;
 
     Job(Delivery delivery) {
         this.delivery = delivery;
@@ -98,16 +99,14 @@ final class Job {
     /** Whether the handler still runs, although the message may go to another worker. */
     synchronized boolean runsWithoutLease() {
         // No node is asked about the lease of an overdue handler, so only the clock tells.
-        return !hasEnded && (isOverdue() ? lease().mayBeLost() : lease().isLost());
+        return !hasEnded && (isOverdue() ? lease().mayBeLost() : lease().isLostForGood());
     }
 
-    /** Returns true once, when the running handler has lost its lease. */
-    synchronized boolean takeLossReport() {
-        if (isLossReported || !runsWithoutLease()) {
-            return false;
+    /** Logs only once. A slow logger must not run under the job's lock. */
+    void reportLoss(String topic) {
+        if (!isLossReported.getAndSet(true)) {
+            Log.warning("lost the lease of message %s of %s while its handler ran", delivery.id(), topic);
         }
-        isLossReported = true;
-        return true;
     }
 
     /** Whether the handler has called {@code System.exit}. */

@@ -9,7 +9,7 @@ public final class Later extends RuntimeException {
 
     final long delayMs;
 
-    /** The message waits at least for the delay. */
+    /** The message waits at least for the delay, which is cut to about 49 days. */
     public Later(Duration delay) {
         this(delay, "");
     }
@@ -17,8 +17,9 @@ public final class Later extends RuntimeException {
     /** The message waits at least for the delay, and operators see the reason. */
     public Later(Duration delay, String reason) {
         super(Objects.requireNonNullElse(reason, ""));
+        Duration cut = delay.compareTo(Time.LONGEST) > 0 ? Time.LONGEST : delay;
         // The time until a deadline is negative once that has passed.
-        delayMs = delay.isNegative() ? 0 : Time.milliseconds("delay", delay);
+        delayMs = cut.isNegative() ? 0 : Time.milliseconds("delay", cut);
     }
 
     /** Takes the text of a {@code Retry-After} header: seconds, or an HTTP date. Null or other text counts as 0. */

@@ -57,7 +57,7 @@ final class Lease {
     }
 
     /** A node that has granted less than the length will grant no more. */
-    synchronized boolean isLost() {
+    synchronized boolean isLostForGood() {
         return grantedMs < lengthMs && mayBeLost();
     }
 }

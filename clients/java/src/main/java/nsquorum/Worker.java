@@ -85,7 +85,7 @@ public final class Worker {
      * Works until {@link #stop}, an interrupt, or the JVM's shutdown, which SIGTERM begins.
      *
      * @throws Refused if the channel cannot be consumed
-     * @throws Stuck if all handlers still run one lease after their timeout
+     * @throws Stuck if handlers that still run one lease after their timeout take all places, or hold up a stop
      */
     public void run() throws Refused {
         prepare();

@@ -92,9 +92,14 @@ final class WorkerThreads {
 
     /** Does not wait for a handler that has called {@code System.exit}, because that call waits for this one. */
     void stopForShutdown() {
+        Log.copiesToStderr = true;
         isStopping.set(true);
         while (ended.getCount() > 0 && !places.isStopHeldBy(Job::isExiting)) {
             Time.pause(CHECK_MS);
+        }
+        // The JVM may halt before the caller of run can report the error.
+        if (fatal.get() != null) {
+            Log.error(fatal.get(), "the worker of %s/%s has ended", settings.topic(), settings.channel());
         }
     }
 
@@ -222,13 +227,13 @@ final class WorkerThreads {
             if (job.cancelAfter(settings.handlerTimeoutMs())) {
                 Log.warning("the handler of message %s of %s is overdue, and is interrupted", id, settings.topic());
             }
-            if (job.takeLossReport()) {
-                Log.warning("lost the lease of message %s of %s while its handler runs", id, settings.topic());
+            if (job.runsWithoutLease()) {
+                job.reportLoss(settings.topic());
             }
         }
         Predicate<Job> isStuck = job -> job.isOverdueFor(settings.leaseMs());
         if (places.areAllTakenBy(isStuck) || places.isStopHeldBy(isStuck)) {
-            throw new Stuck("all handlers of %s/%s are overdue, and have not ended within one lease"
+            throw new Stuck("all running handlers of %s/%s are overdue, and have not ended within one lease"
                     .formatted(settings.topic(), settings.channel()));
         }
     }
