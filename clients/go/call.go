@@ -134,15 +134,18 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	if failed == nil {
 		defer recycle(answer.body)
 		isServed := answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer.body.Bytes())
-		c.cluster.membership.noteAnswer(target, clusterName, answer, isServed)
-		if isServed {
+		if c.cluster.membership.noteAnswer(target, clusterName, answer, isServed) {
+			failed = &failure{kind: foreign, code: "OTHER_CLUSTER", detail: "another cluster has answered"}
+		} else if !isServed {
+			failed = failureOfResponse(req.path, answer)
+		} else {
 			c.cluster.noteAnswer(req.query.Get("topic"), target, answer, isRetry)
 			if c.contact != nil {
 				c.contact.noteAnswer(reported)
 			}
 			return nil
 		}
-		if failed = failureOfResponse(req.path, answer); failed.blamesAddress() {
+		if failed.blamesAddress() {
 			target.leave(answer.address)
 		}
 	}

@@ -73,26 +73,27 @@ func (m *membership) headers(target *node, haveAllFailed bool, rejections map[*n
 }
 
 // noteAnswer takes any answer to a request that has carried the name sent.
-func (m *membership) noteAnswer(from *node, sent string, answer *response, isServed bool) {
-	if answer.StatusCode == http.StatusMisdirectedRequest && answer.isFromNode() && !from.isLoggedAsForeign.Swap(true) {
-		m.log.Warn("an address belongs to another cluster, and is skipped", "address", from.authority)
-	}
+func (m *membership) noteAnswer(from *node, sent string, answer *response, isServed bool) (isLateStranger bool) {
 	name := answer.Header.Get("X-Nsq-Cluster")
-	if name == "" {
-		return
-	}
 	var lines postponed
 	defer lines.log()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// A late answer must not undo a change that another request has made.
-	if isServed && name != sent && m.name == sent {
+	if isServed && name != "" && name != sent && m.name == sent {
 		m.name, m.homes = name, map[*node]bool{}
 		if sent != "" {
 			lines.add(m.log.Warn, "the client follows another cluster", "address", from.authority, "from", sent, "to", name)
 		}
 	}
-	if name == m.name {
+	if name != "" && name == m.name {
 		m.homes[from] = true
 	}
+	// A request that left before the client had a name is served by any cluster.
+	isLateStranger = sent == "" && name != "" && m.name != "" && name != m.name
+	isRejected := answer.StatusCode == http.StatusMisdirectedRequest && answer.isFromNode()
+	if (isLateStranger || isRejected) && !from.isLoggedAsForeign.Swap(true) {
+		lines.add(m.log.Warn, "an address belongs to another cluster, and is skipped", "address", from.authority)
+	}
+	return isLateStranger
 }

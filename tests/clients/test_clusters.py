@@ -218,12 +218,30 @@ class Clusters(unittest.TestCase):
 
         play(self, scene)
 
+    def test_a_first_call_goes_on_at_the_own_cluster_if_another_one_confirms_it_late(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            held = HeldAnswer()
+            stale, home = Proxy(self.other, "/", [held, DOWN]), address_of(self.own)
+            shop = client_of(driver, stale, home)
+            late = shop.begin_publish(topic, "late")
+            wait_for("the held answer", held.arrived.is_set)
+            expect(shop.publish(topic, "first"), outcome="ok")
+            held.released.set()
+            expect(late.take(), outcome="ok")
+            self.assertEqual(stale.requests[0].answer.status, 200)
+            self.assertEqual(self.own.states(topic), ["waiting", "waiting"])
+            self.expect_one_warning(driver, stale)
+
+        play(self, scene)
+
     def test_a_late_answer_of_the_older_cluster_does_not_lead_back(self):
         def scene(driver):
             topic = self.topic_also_in(self.restored)
             held = HeldAnswer()
-            proxy = Proxy(self.own, "/", [held])
+            proxy = Proxy(self.own, "/", [pass_on, held])
             shop = client_of(driver, proxy)
+            expect(shop.publish(topic, "early"), outcome="ok")
             late = shop.begin_publish(topic, "late")
             wait_for("the held answer", held.arrived.is_set)
             proxy.node = self.restored.nodes[0]
@@ -233,7 +251,7 @@ class Clusters(unittest.TestCase):
             expect(late.take(), outcome="ok")
             expect(shop.publish(topic, "second"), outcome="ok")
             self.assertEqual(proxy.requests[-1].headers["X-NSQ-Cluster"], name)
-            self.assertEqual(driver.log_lines(FOLLOWS, proxy.address), [])
+            self.assertEqual(len(driver.log_lines(FOLLOWS, proxy.address)), 1)
 
         play(self, scene)
 

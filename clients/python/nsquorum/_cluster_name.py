@@ -34,6 +34,11 @@ class ClusterName:
         if answered and answered == self.text:
             self._homes.add(node)
 
+    def is_late_stranger(self, sent: str | None, response: Response) -> bool:
+        """Whether another cluster has answered a request that left before the client had this name."""
+        answered = response.headers.get(NAME_HEADER.lower())
+        return bool(not sent and self.text and answered and answered != self.text)
+
     def note_stranger(self, node: Node) -> None:
         if node not in self._logged_strangers:
             self._logged_strangers.add(node)

@@ -185,6 +185,8 @@ class Call:
             return self._failed(request, send, sent, response)
         result = result_of(request, response, read)
         self.cluster.note_response(node, sent.get(NAME_HEADER), response, is_served=not isinstance(result, Failure))
+        if self.cluster.name.is_late_stranger(sent.get(NAME_HEADER), response):
+            result = Failure(Kind.OTHER_CLUSTER, "OTHER_CLUSTER", "another cluster has answered")
         if isinstance(result, Failure):
             return self._failed(request, send, sent, result)
         self.cluster.routes.note_answer(request.query["topic"], node, response, is_retry)

@@ -15,9 +15,9 @@ final class ClusterName {
     private final Set<Node> homes = new HashSet<>();
     private final Set<Node> reportedStrangers = ConcurrentHashMap.newKeySet();
     // Null until a cluster has served the client, or its addresses have agreed on one.
-    private String name;
+    private volatile String name;
 
-    synchronized boolean isKnown() {
+    boolean isKnown() {
         return name != null;
     }
 
@@ -40,13 +40,19 @@ final class ClusterName {
     }
 
     /** Renewals need the lock, so a slow logger must not run under it. */
-    void noteAnswer(Request sent, Node node, Response response) {
-        if (response.isFromOtherCluster() && reportedStrangers.add(node)) {
+    void noteAnswer(Request sent, Node node, Response response) throws Failure {
+        String sentName = sent.headers().get(HEADER);
+        String answered = response.isFromNode() ? response.headers().get(HEADER) : null;
+        if (answered != null && learn(sentName, answered, node, response.status() == 200)) {
+            Log.warning("the client follows another cluster, which has answered at %s", node.authority());
+        }
+        // A request that left before the client had a name is served by any cluster.
+        boolean isLateStranger = sentName == null && answered != null && name != null && !answered.equals(name);
+        if ((isLateStranger || response.isFromOtherCluster()) && reportedStrangers.add(node)) {
             Log.warning("%s belongs to another cluster, and is skipped", node.authority());
         }
-        String answered = response.isFromNode() ? response.headers().get(HEADER) : null;
-        if (answered != null && learn(sent.headers().get(HEADER), answered, node, response.status() == 200)) {
-            Log.warning("the client follows another cluster, which has answered at %s", node.authority());
+        if (isLateStranger) {
+            throw Failure.ofLateStranger(response);
         }
     }
 

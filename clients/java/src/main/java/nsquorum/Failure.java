@@ -50,6 +50,10 @@ final class Failure extends Exception {
         return new Failure(Kind.LOCAL, false, code, detail, null);
     }
 
+    static Failure ofLateStranger(Response response) {
+        return new Failure(Kind.STRANGER, false, "OTHER_CLUSTER", "another cluster has answered", response);
+    }
+
     static Failure ofResponse(Request request, Response response) {
         int status = response.status();
         // A node or a proxy gives these before it handles the request, and a node adds none of its headers.
