@@ -21,7 +21,7 @@ class Search:
     not_leaders: set[Node] = field(default_factory=set)
     """The addresses that have said in this round that another node leads the topic."""
     paused_until: float = -math.inf
-    is_probing: bool = False
+    """The search rests after a round in vain, and while a request probes for it."""
 
 
 class Routes:
@@ -57,20 +57,19 @@ class Routes:
             return
         if response.headers.get("x-nsq-not-leader") != "true":
             search.not_leaders.clear()
-        elif time.monotonic() >= search.paused_until:
+        else:
             search.not_leaders.add(node)
 
     def begin_probe(self, topic: str) -> Node | None:
         """The address to try next, if the topic should move. Concurrent requests stay where they are served."""
         search = self._searches.get(topic)
-        if not search or search.is_probing or search.node not in search.not_leaders:
+        if not search or time.monotonic() < search.paused_until or search.node not in search.not_leaders:
             return None
+        search.paused_until = time.monotonic() + SEARCH_PAUSE_S
         untried = [node for node in self._usable_after(search.node) if node not in search.not_leaders]
         if not untried:
             search.not_leaders.clear()
-            search.paused_until = time.monotonic() + SEARCH_PAUSE_S
             return None
-        search.is_probing = True
         return untried[0]
 
     def end_probe(self, topic: str, node: Node, *, is_healthy: bool) -> None:
@@ -78,7 +77,7 @@ class Routes:
         if not is_healthy:
             self._skipped_until[node] = time.monotonic() + SKIP_S
         if search := self._searches.get(topic):
-            search.is_probing = False
+            search.paused_until = -math.inf
             if is_healthy:
                 search.node = node
 

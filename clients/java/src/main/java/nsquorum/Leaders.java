@@ -21,8 +21,8 @@ final class Leaders {
         // The addresses that have said in this round that another node leads the topic.
         final Set<Node> notLeaders = new HashSet<>();
         Node node;
+        // The search rests after a round in vain, and while a request probes for it.
         long pausedUntil;
-        boolean isProbing;
 
         Search(Node node) {
             this.node = node;
@@ -61,7 +61,7 @@ final class Leaders {
         }
         if (!"true".equals(response.headers().get("X-NSQ-Not-Leader"))) {
             search.notLeaders.clear();
-        } else if (Time.now() >= search.pausedUntil) {
+        } else {
             search.notLeaders.add(node);
         }
     }
@@ -69,15 +69,14 @@ final class Leaders {
     /** The address to try next, if the topic should move. Concurrent requests stay where they are served. */
     synchronized Optional<Node> beginProbe(String topic) {
         Search search = searches.get(topic);
-        if (search == null || search.isProbing || !search.notLeaders.contains(search.node)) {
+        if (search == null || Time.now() < search.pausedUntil || !search.notLeaders.contains(search.node)) {
             return Optional.empty();
         }
+        search.pausedUntil = Time.now() + SEARCH_PAUSE_MS;
         Optional<Node> next = usableAfter(search.node).filter(node -> !search.notLeaders.contains(node)).findFirst();
         if (next.isEmpty()) {
             search.notLeaders.clear();
-            search.pausedUntil = Time.now() + SEARCH_PAUSE_MS;
         }
-        search.isProbing = next.isPresent();
         return next;
     }
 
@@ -88,7 +87,7 @@ final class Leaders {
         }
         Search search = searches.get(topic);
         if (search != null) {
-            search.isProbing = false;
+            search.pausedUntil = 0;
             if (isHealthy) {
                 search.node = node;
             }
