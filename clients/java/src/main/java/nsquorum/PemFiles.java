@@ -81,21 +81,16 @@ final class PemFiles {
     }
 
     private static Certificate[] certificates(Path file) throws IOException, GeneralSecurityException {
-        byte[] bytes = Files.readAllBytes(file);
         var factory = CertificateFactory.getInstance("X.509");
         List<Certificate> certificates = new ArrayList<>();
         // The JDK's own reader fails at a byte order mark, at blanks around lines, and at a key in the same file.
-        Matcher pem = CERTIFICATE.matcher(new String(bytes, StandardCharsets.ISO_8859_1));
+        Matcher pem = CERTIFICATE.matcher(Files.readString(file, StandardCharsets.ISO_8859_1));
         while (pem.find()) {
             byte[] encoded = Base64.getMimeDecoder().decode(pem.group(1));
             certificates.add(factory.generateCertificate(new ByteArrayInputStream(encoded)));
         }
         if (certificates.isEmpty()) {
-            // It also reads DER and PKCS #7.
-            certificates.addAll(factory.generateCertificates(new ByteArrayInputStream(bytes)));
-        }
-        if (certificates.isEmpty()) {
-            throw new IOException(file + " has no certificate");
+            throw new IOException(file + " has no certificate in PEM");
         }
         return certificates.toArray(Certificate[]::new);
     }
