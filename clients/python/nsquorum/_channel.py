@@ -145,7 +145,7 @@ class Channel:
 
     async def report_unanswered(self) -> None:
         """For a worker that ends. If this fails, the messages of those polls come again when their leases end."""
-        if self.contact.polls.unanswered:
+        if self.contact.unanswered:
             call = self._call(LAST_REPORT_TIMEOUT_S)
             with contextlib.suppress(Error):
                 await call.ask(self._settle_request([]), lambda answer: read_notes(answer, 0))

@@ -204,7 +204,7 @@ class Call:
         if self.is_ahead():
             headers["X-NSQ-Ahead"] = "true"
         if self.contact:
-            headers |= self.contact.polls.headers_for(request.path)
+            headers |= self.contact.headers_for(request.path)
         return headers
 
     def _note_unknown(self) -> None:
