@@ -5,7 +5,7 @@ import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
-import java.util.Optional;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.BooleanSupplier;
@@ -26,47 +26,31 @@ final class Call {
 
     private final Cluster cluster;
     private final Budget budget;
-    private final Caller caller;
+    // Null for a publish.
+    private final Contact contact;
     private final long deadline;
     private final BooleanSupplier isCancelled;
     private final Set<Node> denying = new HashSet<>();
     private final Set<Node> ofOtherClusters = new HashSet<>();
     // Has each address at which the call has failed.
     private final Map<Node, Long> notBefore = new HashMap<>();
-    private Node lastTried;
     private Moment lastTriedAt;
-    // When the first attempt began whose outcome is unknown, or null. A resend inherits it.
-    private Moment unknownSince;
-    private boolean hasUnknownAttempt;
+    Node lastTried;
+    // When the first attempt began whose outcome is unknown, or null. A resend inherits it, with the call's id.
+    Moment unknownSince;
+    boolean hasUnknownAttempt;
 
-    Call(Cluster cluster, Budget budget, Caller caller, long deadline, BooleanSupplier isCancelled) {
+    Call(Cluster cluster, Budget budget, Contact contact, long deadline, BooleanSupplier isCancelled) {
         this.cluster = cluster;
         this.budget = budget;
-        this.caller = caller;
+        this.contact = contact;
         this.deadline = deadline;
         this.isCancelled = isCancelled;
         this.lastTried = cluster.preferred.get();
     }
 
-    static Call within(long timeoutMs, Cluster cluster, Budget budget, Caller caller) {
-        return new Call(cluster, budget, caller, Time.now() + timeoutMs, Thread.currentThread()::isInterrupted);
-    }
-
-    boolean hasUnknownAttempt() {
-        return hasUnknownAttempt;
-    }
-
-    /** Present if a resend should take this call's id. */
-    Optional<Moment> unknownSince() {
-        return Optional.ofNullable(unknownSince);
-    }
-
-    void inherit(Moment unknownSince) {
-        this.unknownSince = unknownSince;
-    }
-
-    Node lastTried() {
-        return lastTried;
+    static Call within(long timeoutMs, Cluster cluster, Budget budget, Contact contact) {
+        return new Call(cluster, budget, contact, Time.now() + timeoutMs, Thread.currentThread()::isInterrupted);
     }
 
     /** {@code read} throws if the answer has the wrong form. */
@@ -144,7 +128,8 @@ final class Call {
     }
 
     private Request prepare(Request request, Node node) {
-        Request sent = caller.prepare(unknownSince == null ? request : request.asRepeat(unknownSince.ageMs()));
+        Request aged = unknownSince == null ? request : request.asRepeat(unknownSince.ageMs());
+        Request sent = contact == null ? aged : contact.label(aged);
         // An address that the call has not tried may still have the client's cluster.
         boolean isGone = notBefore.size() == cluster.nodes.size() && cluster.name.isGoneFrom(node, ofOtherClusters);
         return isGone ? sent.withHeader("X-NSQ-Cluster-Gone", "true") : sent;
@@ -170,7 +155,9 @@ final class Call {
         }
         cluster.leaders.noteAnswer(request.topic(), node, response, isRetry);
         budget.add();
-        caller.answered(request);
+        if (contact != null) {
+            contact.noteAnswer(request);
+        }
         return result;
     }
 
@@ -179,7 +166,7 @@ final class Call {
         if (failure.mayHaveStored) {
             hasUnknownAttempt = true;
             // After such a final refusal, no node can tell any more what the call's id has stored.
-            unknownSince = isFinal ? null : unknownSince().orElse(lastTriedAt);
+            unknownSince = isFinal ? null : Objects.requireNonNullElse(unknownSince, lastTriedAt);
         }
         if (!isFinal) {
             cluster.leaders.noteFailure(node);
@@ -190,7 +177,9 @@ final class Call {
         if (failure.kind == Failure.Kind.STRANGER) {
             ofOtherClusters.add(node);
         }
-        caller.failed(sent, node, failure);
+        if (contact != null) {
+            contact.noteFailure(sent, node, failure);
+        }
     }
 
     private void noteDenial(Node node, String deniedToken, Refused denial) {
@@ -199,7 +188,7 @@ final class Call {
             return;
         }
         denying.add(node);
-        if (denying.size() > cluster.nodes.size() / 2 && !caller.outlasts(denial)) {
+        if (denying.size() > cluster.nodes.size() / 2 && (contact == null || !contact.outlasts(denial))) {
             throw denial;
         }
     }

@@ -5,7 +5,6 @@ import com.google.gson.JsonObject;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
 /** The requests of a worker. */
@@ -26,6 +25,8 @@ final class Channel {
     private final long pollMs;
     // Not the client's budget, because failing publishes must not cost a lease.
     private final Budget budget = new Budget();
+    // From a failed poll with results until the next answered poll.
+    volatile boolean resultsTravelAlone;
 
     Channel(Cluster cluster, WorkerSettings settings, Contact contact, Pace pace) {
         this.cluster = cluster;
@@ -47,16 +48,15 @@ final class Channel {
         }
     }
 
-    /**
-     * Settles, and takes messages without waiting for any. Returns nothing after a failure: then {@link #settle} must
-     * follow, so that no result depends on a poll.
-     */
-    Optional<List<Delivery>> settleAndReceive(List<Settlement> settlements, Places.Poll poll) {
+    /** Does not wait for messages. If its one attempt fails, it only settles, so that no result depends on a poll. */
+    List<Delivery> settleAndReceive(List<Settlement> settlements, Places.Poll poll) {
         Request request = receiveRequest(poll, body(items(settlements)), 0);
         try {
-            return Optional.of(within(SETTLE_TIMEOUT_MS).askOnce(request, answer -> readPolled(answer, settlements)));
+            return within(SETTLE_TIMEOUT_MS).askOnce(request, answer -> readPolled(answer, settlements));
         } catch (QueueException error) {
-            return Optional.empty();
+            resultsTravelAlone = true;
+            settle(settlements);
+            return List.of();
         }
     }
 
@@ -85,7 +85,7 @@ final class Channel {
 
     /** A stopping worker has no later request that could report its unanswered polls. */
     void reportUnansweredPolls() {
-        if (contact.unanswered.isEmpty()) {
+        if (!contact.hasUnansweredPolls()) {
             return;
         }
         try {
@@ -136,6 +136,7 @@ final class Channel {
         if (!settlements.isEmpty()) {
             readSettled(answer, fields, settlements);
         }
+        resultsTravelAlone = false;
         // Also an empty answer decides, or the worker would spin on a last attempt that it may not fetch ahead.
         pace.noteAllowed(fields.isTrue("prefetch"));
         return deliveries;

@@ -14,6 +14,8 @@ import javax.net.ssl.SSLContext;
 
 /** Publishes, and makes workers. Share one among all threads. It connects at the first request. */
 public final class Client implements AutoCloseable {
+    private static final String SERVERS_OF_UP = "127.0.0.1:4151,127.0.0.1:4251,127.0.0.1:4351";
+
     private final Budget budget = new Budget();
     private final Cluster cluster;
     private final Tracing tracing;
@@ -37,7 +39,17 @@ public final class Client implements AutoCloseable {
      * and NSQUORUM_TLS_KEY.
      */
     public static Builder builder() {
-        return Builder.ofEnvironment();
+        Optional<String> servers = variable("NSQUORUM_SERVER").filter(list -> !entries(list).isEmpty());
+        var builder = new Builder(servers.orElse(SERVERS_OF_UP));
+        builder.caFile = variable("NSQUORUM_TLS_CA").map(Path::of).orElse(null);
+        builder.certFile = variable("NSQUORUM_TLS_CERT").map(Path::of).orElse(null);
+        builder.keyFile = variable("NSQUORUM_TLS_KEY").map(Path::of).orElse(null);
+        try {
+            variable("NSQUORUM_TOKEN_FILE").map(Path::of).ifPresent(builder::tokenFile);
+        } catch (UncheckedIOException error) {
+            throw new UncheckedIOException("cannot read NSQUORUM_TOKEN_FILE", error.getCause());
+        }
+        return builder;
     }
 
     /** Begins a client for nodes such as {@code https://queue1.example:4152}. */
@@ -108,13 +120,19 @@ public final class Client implements AutoCloseable {
 
     private Call call(Duration timeout) {
         long limitMs = timeout == null ? timeoutMs : Time.milliseconds("timeout", timeout);
-        return Call.within(limitMs, cluster, budget, Caller.PLAIN);
+        return Call.within(limitMs, cluster, budget, null);
+    }
+
+    private static List<String> entries(String list) {
+        return Stream.of(list.split(",")).filter(entry -> !entry.isBlank()).toList();
+    }
+
+    private static Optional<String> variable(String name) {
+        return Optional.ofNullable(System.getenv(name)).filter(value -> !value.isEmpty());
     }
 
     /** The settings of a client. */
     public static final class Builder {
-        private static final String SERVERS_OF_UP = "127.0.0.1:4151,127.0.0.1:4251,127.0.0.1:4351";
-
         private final String servers;
         private Token token = Token.NONE;
         private Path caFile;
@@ -127,28 +145,6 @@ public final class Client implements AutoCloseable {
 
         private Builder(String servers) {
             this.servers = servers;
-        }
-
-        private static Builder ofEnvironment() {
-            Optional<String> servers = variable("NSQUORUM_SERVER").filter(list -> !entries(list).isEmpty());
-            var builder = new Builder(servers.orElse(SERVERS_OF_UP));
-            builder.caFile = variable("NSQUORUM_TLS_CA").map(Path::of).orElse(null);
-            builder.certFile = variable("NSQUORUM_TLS_CERT").map(Path::of).orElse(null);
-            builder.keyFile = variable("NSQUORUM_TLS_KEY").map(Path::of).orElse(null);
-            try {
-                variable("NSQUORUM_TOKEN_FILE").map(Path::of).ifPresent(builder::tokenFile);
-            } catch (UncheckedIOException error) {
-                throw new UncheckedIOException("cannot read NSQUORUM_TOKEN_FILE", error.getCause());
-            }
-            return builder;
-        }
-
-        private static List<String> entries(String list) {
-            return Stream.of(list.split(",")).filter(entry -> !entry.isBlank()).toList();
-        }
-
-        private static Optional<String> variable(String name) {
-            return Optional.ofNullable(System.getenv(name)).filter(value -> !value.isEmpty());
         }
 
         /** An account's token, or a secret for the auth server. */

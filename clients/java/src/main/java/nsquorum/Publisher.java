@@ -19,7 +19,7 @@ record Publisher(Tracing tracing, Resends resends) {
     Confirmation store(Call call, String topic, List<Outgoing> messages, boolean isBatch) {
         byte[] body = encodeCall(messages);
         var earlier = resends.take(topic, body);
-        earlier.map(Resends.UnknownCall::since).ifPresent(call::inherit);
+        call.unknownSince = earlier.map(Resends.UnknownCall::since).orElse(null);
         byte[] id = earlier.map(Resends.UnknownCall::id).orElseGet(Publisher::newId);
         ByteBuffer.wrap(body).put(id);
         Tracing.Active span = tracing.sending(topic, isBatch ? OptionalInt.of(messages.size()) : OptionalInt.empty());
@@ -28,14 +28,16 @@ record Publisher(Tracing tracing, Resends resends) {
             return call.ask(request, answer -> readConfirmation(Json.parse(answer.text())));
         } catch (QueueException error) {
             span.fail(error, error.code());
-            call.unknownSince().ifPresent(since -> resends.keep(topic, body, id, since));
-            if (error instanceof Refused && call.hasUnknownAttempt()) {
+            if (call.unknownSince != null) {
+                resends.keep(topic, body, id, call.unknownSince);
+            }
+            if (error instanceof Refused && call.hasUnknownAttempt) {
                 String detail = error.detail() + ", but an earlier attempt may have stored the message";
                 throw new Unavailable(error.code(), detail, true);
             }
             throw error;
         } finally {
-            span.server(call.lastTried());
+            span.server(call.lastTried);
             span.end();
         }
     }

@@ -35,8 +35,6 @@ final class WorkerThreads {
     private final BlockingQueue<Settlement> results = new LinkedBlockingQueue<>();
     private final CountDownLatch ended = new CountDownLatch(1);
     private final AtomicReference<RuntimeException> fatal = new AtomicReference<>();
-    // From a failed poll with results until the next answered poll.
-    private volatile boolean resultsTravelAlone;
 
     WorkerThreads(
             Cluster cluster, WorkerSettings settings, Tracing tracing, Handler handler, AtomicBoolean isStopping) {
@@ -154,7 +152,6 @@ final class WorkerThreads {
             List<Delivery> deliveries = List.of();
             try {
                 deliveries = channel.receive(poll, isStopping::get);
-                resultsTravelAlone = false;
             } catch (Refused refusal) {
                 fatal.compareAndSet(null, refusal);
                 isStopping.set(true);
@@ -189,29 +186,21 @@ final class WorkerThreads {
             List<Settlement> settlements = new ArrayList<>();
             settlements.add(results.take());
             results.drainTo(settlements, Channel.ITEMS_MAX - 1);
-            if (!settleAndReceive(settlements)) {
+            Places.Poll poll = mayReceiveWith(settlements) ? places.reserve(settlements.size()) : null;
+            if (poll == null) {
                 channel.settle(settlements);
                 places.release(settlements);
+            } else {
+                // A busy worker needs only this request.
+                begin(places.refill(poll, settlements, channel.settleAndReceive(settlements, poll)));
             }
         }
     }
 
-    /** A busy worker needs only this request. Returns whether it has settled the jobs. */
-    private boolean settleAndReceive(List<Settlement> settlements) {
+    private boolean mayReceiveWith(List<Settlement> settlements) {
         // The poll would take a returned message again.
         boolean hasReturn = settlements.stream().anyMatch(one -> one.action() == Settlement.Action.RETURN);
-        if (hasReturn || resultsTravelAlone || isStopping.get()) {
-            return false;
-        }
-        Places.Poll poll = places.reserve(settlements.size());
-        if (poll == null) {
-            return false;
-        }
-        Optional<List<Delivery>> deliveries = channel.settleAndReceive(settlements, poll);
-        resultsTravelAlone = deliveries.isEmpty();
-        List<Settlement> settled = deliveries.isPresent() ? settlements : List.of();
-        begin(places.refill(poll, settled, deliveries.orElse(List.of())));
-        return deliveries.isPresent();
+        return !hasReturn && !channel.resultsTravelAlone && !isStopping.get();
     }
 
     private void extend() {
