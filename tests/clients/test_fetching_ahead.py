@@ -3,7 +3,9 @@
 Each driver's handler returns at once from a message with the body `quick`, and does not announce it.
 """
 
+import base64
 import json
+import re
 import time
 import unittest
 
@@ -48,16 +50,19 @@ def distant_worker(driver, cluster, topic, concurrency=CONCURRENCY, **options):
     return proxy, driver.client(**proxy.settings("billing")).worker(topic, concurrency=concurrency, **options)
 
 
-def warm_worker(driver, cluster, topic, unfinished=(), **options):
-    """A worker that has seen only quick messages, and waits for a whole batch."""
-    proxy, worker = distant_worker(driver, cluster, topic, **options)
-
+def warm_up(proxy, cluster, topic, unfinished=()):
     def asks_for_a_batch():
         cluster.publish(topic, "quick")
         cluster.until_states(topic, *unfinished)
         return min(map(asked, open_polls(proxy)), default=0) >= BATCH
 
     wait_for("a poll that fetches ahead", asks_for_a_batch)
+
+
+def warm_worker(driver, cluster, topic, unfinished=(), **options):
+    """A worker that has seen only quick messages, and waits for a whole batch."""
+    proxy, worker = distant_worker(driver, cluster, topic, **options)
+    warm_up(proxy, cluster, topic, unfinished)
     return proxy, worker
 
 
@@ -191,8 +196,10 @@ class FetchingAhead(unittest.TestCase):
     @with_each_library
     def test_a_waiting_message_whose_lease_has_ended_goes_back(self, driver, cluster):
         def answer_late(request):
+            # A short lease makes a short wait, and after an empty answer the worker fetches no more ahead.
+            request.path = re.sub(r"wait=\w+", f"wait={POLL_WAIT_S}s", request.path)
             answer = from_afar(request)
-            if request.messages():
+            if any(base64.b64decode(message["body"]) != b"quick" for message in request.messages()):
                 proxy.usual_step = from_afar
                 late.extend(request.messages())
                 time.sleep(POLL_WAIT_S + 1)
@@ -200,9 +207,10 @@ class FetchingAhead(unittest.TestCase):
 
         late = []
         topic = cluster.new_topic(SLOW_RETRIES)
-        proxy, worker = warm_worker(driver, cluster, topic, lease=1)
+        proxy, worker = distant_worker(driver, cluster, topic, lease=1)
         proxy.usual_step = answer_late
         proxy.next_request()
+        warm_up(proxy, cluster, topic)
         cluster.publish(topic, *"abc")
         for _ in range(3):
             worker.settle(expect(worker.take(), attempts=1))
