@@ -228,11 +228,11 @@ impl Machine {
     }
 
     pub(super) fn has_back_pressure(&self) -> bool {
-        let waits_behind_duplicate = self.has_waiting_duplicate && self.held.is_some();
-        waits_behind_duplicate
-            || self.waits_for_room
-            || self.admitting.is_some()
-            || !self.replies.has_room(self.config.read_ahead_bytes_max())
+        self.waits_for_room || self.admitting.is_some() || !self.replies.has_room(self.config.read_ahead_bytes_max())
+    }
+
+    pub(super) const fn withholds_publish(&self) -> bool {
+        self.has_waiting_duplicate && self.held.is_some()
     }
 
     pub(super) const fn refused_bytes(&self) -> usize {

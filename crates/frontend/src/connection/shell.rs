@@ -42,6 +42,9 @@ use crate::registry::ConnectionRecord;
 use crate::seats::{NoSeat, Seat, Seats};
 use crate::transport::Transport;
 
+/// What a connection keeps back behind a waiting duplicate. More could hide that its producer has closed.
+const WITHHELD_BYTES_MAX: usize = 256 << 10;
+
 /// Rounds in one wake-up before other tasks get their turn.
 const ROUNDS_MAX: usize = 8;
 /// After this time in one wake-up, a connection finishes its round and lets other tasks run.
@@ -120,7 +123,11 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
             Err(error) => break Err(error),
         }
     };
-    if shell.handle.is_some() && end.as_ref().is_err_and(is_reset) {
+    let has_withheld = shell.machine.withholds_publish();
+    if (shell.handle.is_some() || has_withheld) && end.as_ref().is_err_and(is_reset) {
+        if has_withheld {
+            shell.publisher.leave();
+        }
         let last_commands = std::future::poll_fn(|cx| shell.poll_last_commands(&mut transport, cx));
         drop(tokio::time::timeout(LINGER_TIME, last_commands).await);
     }
@@ -487,7 +494,8 @@ impl Shell {
         progress |= self.poll_authenticating(cx, now);
         progress |= self.poll_max_defer(cx, now);
         let had_begun = self.machine.has_begun();
-        self.machine.has_waiting_duplicate = self.publisher.has_waiting_duplicate();
+        let may_withhold = !self.input_ended && self.input.bytes().len() < WITHHELD_BYTES_MAX;
+        self.machine.has_waiting_duplicate = may_withhold && self.publisher.has_waiting_duplicate();
         while let Some(request) = self.machine.next(self.input.bytes(), self.input_ended, now) {
             progress = true;
             match request {
@@ -795,6 +803,9 @@ impl Shell {
         if self.machine.discards_input() && !self.input_ended {
             return self.poll_discard(transport, cx);
         }
+        if self.machine.withholds_publish() && !self.input_ended {
+            return self.poll_withheld(transport, cx);
+        }
         if self.input_ended || !self.machine.wants_input() {
             return Ok(false);
         }
@@ -820,6 +831,20 @@ impl Shell {
                 Ok(true)
             }
         }
+    }
+
+    /// Reads on behind a waiting duplicate, to see whether the producer closes. It would then repeat nothing.
+    fn poll_withheld(&mut self, transport: &mut Transport, cx: &mut Context<'_>) -> io::Result<bool> {
+        match self.input.poll_read(transport, 0, true, cx) {
+            Poll::Pending => return Ok(false),
+            Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
+            Poll::Ready(count) => {
+                let count = count?;
+                self.input_ended = count == 0;
+                self.metrics.read_bytes.increment(count as u64);
+            }
+        }
+        Ok(true)
     }
 
     fn poll_discard(&mut self, transport: &mut Transport, cx: &mut Context<'_>) -> io::Result<bool> {

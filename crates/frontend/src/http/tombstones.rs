@@ -16,7 +16,7 @@ const FOLLOWS_WITHIN: Duration = Duration::from_secs(6);
 const ANSWERS_MAX: usize = 64;
 const TOPICS_MAX: usize = 16;
 
-/// An answer with the statistics of all topics. It does not say for which topic, so it stands for one Tombstone of each.
+/// An answer with the statistics of all topics. It names no topic, so it stands for one Tombstone of each.
 #[derive(Debug)]
 struct Answer {
     at: Monotonic,

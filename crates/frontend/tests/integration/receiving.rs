@@ -388,3 +388,20 @@ async fn a_connection_whose_duplicate_waits_stores_no_further_publish() {
     }
     assert_eq!(next_body().await, "Yw==");
 }
+
+#[tokio::test]
+async fn what_a_producer_sends_behind_a_waiting_duplicate_is_stored_when_it_closes() {
+    let node = start().await;
+    post(&node, "/topic/configure?topic=t&dedup_key=body", "").await;
+    post(&node, "/pub?topic=t", "held").await;
+    let next_body = async || post(&node, RECEIVE, "").await.1["messages"][0]["body"].take();
+    assert_eq!(next_body().await, "aGVsZA==");
+    let mut producer = Client::open(&node).await;
+    producer.send(&[publish(b"held"), publish(b"a")].concat()).await;
+    assert_eq!(next_body().await, "YQ==");
+    producer.publish(b"c").await;
+    post(&node, "/pub?topic=t", "b").await;
+    assert_eq!(next_body().await, "Yg==");
+    drop(producer);
+    assert_eq!(next_body().await, "Yw==");
+}
