@@ -134,7 +134,7 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 	if failed == nil {
 		defer recycle(answer.body)
 		isServed := answer.StatusCode == http.StatusOK && answer.isFromNode() && read(answer.body.Bytes())
-		if c.cluster.membership.noteAnswer(target, clusterName, answer, isServed) {
+		if c.cluster.membership.noteAnswer(target, clusterName, answer, isServed || (clusterName == "" && target == c.cluster.nodes[0])) {
 			failed = &failure{kind: foreign, code: "OTHER_CLUSTER", detail: "another cluster has answered"}
 		} else if !isServed {
 			failed = failureOfResponse(req.path, answer)

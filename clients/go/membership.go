@@ -73,14 +73,14 @@ func (m *membership) headers(target *node, haveAllFailed bool, rejections map[*n
 }
 
 // noteAnswer takes any answer to a request that has carried the name sent.
-func (m *membership) noteAnswer(from *node, sent string, answer *response, isServed bool) (isLateStranger bool) {
+func (m *membership) noteAnswer(from *node, sent string, answer *response, mayName bool) (isLateStranger bool) {
 	name := answer.Header.Get("X-Nsq-Cluster")
 	var lines postponed
 	defer lines.log()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// A late answer must not undo a change that another request has made.
-	if isServed && name != "" && name != sent && m.name == sent {
+	if mayName && name != "" && name != sent && m.name == sent {
 		m.name, m.homes = name, map[*node]bool{}
 		if sent != "" {
 			lines.add(m.log.Warn, "the client follows another cluster", "address", from.authority, "from", sent, "to", name)

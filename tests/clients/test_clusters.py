@@ -121,6 +121,23 @@ class Clusters(unittest.TestCase):
 
         play(self, scene)
 
+    def test_a_failure_at_the_first_address_names_the_cluster_too(self):
+        def without_majority(request):
+            named = {"x-nsq-cluster": request.forward().headers["x-nsq-cluster"]}
+            failure = node_error(503, "TIMED_OUT")
+            failure.headers |= named
+            return failure
+
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            first, stale = address_of(self.own), address_of(self.other)
+            first.script = iter([without_majority])
+            expect(client_of(driver, first, stale).publish(topic, "x"), outcome="ok")
+            self.assertEqual([request.answer.status for request in stale.requests], [421])
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
     def test_a_new_client_takes_the_name_on_which_the_answering_addresses_agree(self):
         def scene(driver):
             topic = self.topic_also_in(self.other)

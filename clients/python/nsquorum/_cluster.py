@@ -54,8 +54,8 @@ class Cluster:
         finally:
             self.routes.end_probe(topic, node, is_healthy=is_healthy)
 
-    def note_response(self, node: Node, sent_name: str | None, response: Response, is_served: bool) -> None:
-        self.name.note_response(node, sent_name, response, is_served)
+    def note_response(self, node: Node, sent_name: str | None, response: Response, may_name: bool) -> None:
+        self.name.note_response(node, sent_name, response, may_name)
         self._waited_in_vain_s[node] = 0
 
     def note_failure(self, send: Send, failure: Failure) -> None:

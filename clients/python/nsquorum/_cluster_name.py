@@ -23,10 +23,10 @@ class ClusterName:
     def headers(self) -> dict[str, str]:
         return {NAME_HEADER: self.text} if self.text else {}
 
-    def note_response(self, node: Node, sent: str | None, response: Response, is_served: bool) -> None:
+    def note_response(self, node: Node, sent: str | None, response: Response, may_name: bool) -> None:
         answered = response.headers.get(NAME_HEADER.lower())
         # The late answer to a request with an earlier name changes nothing.
-        if is_served and answered and answered != sent and self.text == sent:
+        if may_name and answered and answered != sent and self.text == sent:
             self.text = answered
             self._homes = {node}
             if sent:

@@ -156,7 +156,7 @@ class Call:
         if time.monotonic() + TICK_S >= self.deadline:
             return Failure(Kind.ELSEWHERE, "NO_ANSWER", "the time ran out while asking the addresses for their cluster")
         for node, answer in answers.items():
-            self.cluster.name.note_response(node, None, answer, is_served=True)
+            self.cluster.name.note_response(node, None, answer, may_name=True)
         return None
 
     async def _attempt(
@@ -184,7 +184,8 @@ class Call:
         if isinstance(response, Failure):
             return self._failed(request, send, sent, response)
         result = result_of(request, response, read)
-        self.cluster.note_response(node, sent.get(NAME_HEADER), response, is_served=not isinstance(result, Failure))
+        may_name = not isinstance(result, Failure) or (NAME_HEADER not in sent and node is self.cluster.nodes[0])
+        self.cluster.note_response(node, sent.get(NAME_HEADER), response, may_name)
         if self.cluster.name.is_late_stranger(sent.get(NAME_HEADER), response):
             result = Failure(Kind.OTHER_CLUSTER, "OTHER_CLUSTER", "another cluster has answered")
         if isinstance(result, Failure):

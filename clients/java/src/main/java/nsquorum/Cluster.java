@@ -31,7 +31,7 @@ final class Cluster {
     Response send(Node node, Request request, String tokenValue, long deadline) throws Failure {
         Request sent = name.label(request);
         Response response = pools.get(node).send(sent, tokenValue, deadline);
-        name.noteAnswer(sent, node, response);
+        name.noteAnswer(sent, node, node.equals(nodes.get(0)), response);
         return response;
     }
 

@@ -40,10 +40,10 @@ final class ClusterName {
     }
 
     /** Renewals need the lock, so a slow logger must not run under it. */
-    void noteAnswer(Request sent, Node node, Response response) throws Failure {
+    void noteAnswer(Request sent, Node node, boolean isFirst, Response response) throws Failure {
         String sentName = sent.headers().get(HEADER);
         String answered = response.isFromNode() ? response.headers().get(HEADER) : null;
-        if (answered != null && learn(sentName, answered, node, response.status() == 200)) {
+        if (answered != null && learn(sentName, answered, node, response.status() == 200 || isFirst && !isKnown())) {
             Log.warning("the client follows another cluster, which has answered at %s", node.authority());
         }
         // A request that left before the client had a name is served by any cluster.
