@@ -61,6 +61,15 @@ def member_names(cls: type) -> set[str]:
     return {name for name in names if not name.startswith("_") or name in SPECIAL_METHODS}
 
 
+def with_type_arguments(fact: str, cls: type) -> str:
+    """Replaces the type variables of a generic base with what the class gives for them."""
+    for base in getattr(cls, "__orig_bases__", ()):
+        variables = getattr(typing.get_origin(base), "__parameters__", ())
+        for variable, argument in zip(variables, typing.get_args(base), strict=False):
+            fact = fact.replace(str(variable), " | ".join(type_names(argument)))
+    return fact
+
+
 def class_facts(subject: str, cls: type) -> Iterator[str]:
     if issubclass(cls, BaseException):
         for base in cls.__mro__[1:-1]:
@@ -87,7 +96,7 @@ def facts() -> set[str]:
             value = getattr(module, name)
             found.add(subject)
             if inspect.isclass(value):
-                found.update(class_facts(subject, value))
+                found.update(with_type_arguments(fact, value) for fact in class_facts(subject, value))
             elif inspect.isfunction(value):
                 found.update(function_facts(subject, value))
     for plugin in importlib.metadata.entry_points(group="pytest11", name="nsquorum"):
