@@ -157,7 +157,7 @@ class Tiers(unittest.TestCase):
     def test_the_tiers_and_deploy_run_every_stage_once(self):
         done = run("""
             for stage in "${all_stages[@]}"; do eval "stage_${stage//-/_}() { :; }"; done
-            { run_quick; run_rest; run_fuzzers; run_named "${deploy_stages[@]}"; } >/dev/null
+            { run_quick; run_rest; run_long; run_fuzzers; run_named "${deploy_stages[@]}"; } >/dev/null
             echo "${stages_started[@]}" "${split_stages[@]}"
             echo "${all_stages[@]}"
         """)
