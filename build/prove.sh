@@ -120,6 +120,7 @@ line_libraries() {
     tree="$(mktemp -d "$work/libraries-XXXXXX")"
     trap 'rm -rf "$tree"' EXIT
     git archive "$(previous_commit)" | tar --extract --directory "$tree"
+    python3 -B tests/releases/differences.py "$tree"
     "$tree/tests/run" "$tree/tests/clients" test_publishing test_working test_leases test_rounds test_leaders \
         test_tracing.Tracing.test_one_trace_leads_through_a_failed_attempt_and_a_redrive
 }

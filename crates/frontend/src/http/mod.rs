@@ -48,7 +48,7 @@ use tokio::sync::Semaphore;
 
 use self::client_cluster::{asks_for_cluster, check_cluster, name_cluster};
 use self::tombstones::TombstoneWatch;
-use self::worker_advice::with_advice;
+use self::worker_advice::{wants_advice, with_advice};
 use crate::config::FrontendConfig;
 use crate::metrics::FrontendMetrics;
 use crate::registry::ConnectionRegistry;
@@ -380,7 +380,9 @@ impl Service for HttpFrontend {
             .await
         {
             Ok(permit) => permit,
-            Err(denial) if endpoint == Endpoint::Receive => return denial_of_worker(&denial, Target::from(&names)),
+            Err(denial) if endpoint == Endpoint::Receive && wants_advice(request) => {
+                return denial_of_worker(&denial, Target::from(&names));
+            }
             Err(refusal) => return refusal_response(&refusal),
         };
         let changes_setting = endpoint == Endpoint::Setting(SettingAction::Change);
