@@ -42,8 +42,8 @@
 //!      version 12: all of version 11, and behind the given-up messages the numbers of all of them; behind each
 //!      channel a u16 for each exception, how often it was put back, and the kinds of its failures
 //!      (`failure_kinds`); and at the end the ids of calls (`calls`)
-//!      version 13: all of version 12, the unclaimed messages (`unclaimed`), and the originals of dropped
-//!      duplicates (`dropped_duplicates`)
+//!      version 13: all of version 12, the unclaimed messages (`unclaimed`), the originals of dropped
+//!      duplicates (`dropped_duplicates`), and u64 next number at the last release of a key
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -197,6 +197,7 @@ impl TopicState {
         if version >= VERSION_LEVEL_18 {
             self.queue.unclaimed.encode(&mut out);
             self.queue.dropped_duplicates.encode(&mut out);
+            out.put_u64_le(self.queue.next_at_release.get());
         }
         out
     }
@@ -317,6 +318,7 @@ impl TopicState {
         if version >= VERSION_LEVEL_18 {
             state.queue.unclaimed = Unclaimed::decode(reader)?;
             state.queue.dropped_duplicates = DroppedDuplicates::decode(reader)?;
+            state.queue.next_at_release = Seq::new(reader.u64("last release")?);
         }
         Ok((Layout { version, last_term }, state))
     }

@@ -44,6 +44,7 @@ impl Queue {
             && self.paused_at.is_none_or(|paused_at| paused_at == end)
             && self.kept_from() <= next_seq
             && self.released.last().is_none_or(|last| last < end)
+            && self.next_at_release <= next_seq
             && self.channels.is_consistent(end, next_seq)
             && self.deferrals.due().all(|(_, seq)| seq < next_seq)
             && self.deferrals.unreleased().all(|(seq, _)| seq < next_seq && seq >= end)

@@ -40,6 +40,8 @@ pub struct Queue {
     kept: Option<Kept>,
     /// Kept messages whose dedup keys count no more.
     released: SeqSet,
+    /// The topic's next number when a key was last released. It outlasts the numbers in `released`.
+    pub(super) next_at_release: Seq,
     /// The cursors over the messages that have left the topic.
     pub channels: Channels,
     /// The messages that were published with a delay.
@@ -61,6 +63,7 @@ impl Queue {
             paused_at: None,
             kept: None,
             released: SeqSet::default(),
+            next_at_release: Seq::new(0),
             channels: Channels::default(),
             deferrals: Deferrals::default(),
             given_up: GivenUp::default(),

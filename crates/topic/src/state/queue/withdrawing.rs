@@ -56,6 +56,11 @@ impl Queue {
         &self.released
     }
 
+    /// Whether a key may have been released after this message was stored.
+    pub fn may_have_released_since(&self, seq: Seq) -> bool {
+        seq < self.next_at_release || self.released.last() >= Some(seq)
+    }
+
     /// What a seek of this channel, which may be missing, skips from `target` on.
     pub fn withdrawn_from(&self, name: &ChannelName, target: Seq) -> SeqSet {
         let mut skipped = self.released.clone();
@@ -125,6 +130,9 @@ impl Queue {
             }
             step.version = step.version.max(VERSION_RELEASED);
             self.released.add(seq);
+            if step.has_level_18() {
+                self.next_at_release = self.next_seq();
+            }
             // Otherwise a redrive would deliver it beside its correction.
             for channel in Vec::from_iter(self.given_up_in(seq)) {
                 self.discard_given_up(channel, &[SeqRange::single(seq)], step);

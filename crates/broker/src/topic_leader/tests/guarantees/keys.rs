@@ -422,6 +422,26 @@ fn after_the_dedup_window_a_repeated_call_stores_its_released_message_and_no_oth
 }
 
 #[test]
+fn a_repeated_batch_is_not_confirmed_if_the_release_of_its_duplicate_is_forgotten() {
+    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1s&max_attempts=1"));
+    rig.publish("a");
+    rig.call(7, 0, "b a").unwrap();
+    let worker = rig.subscribe("billing", 2);
+    rig.end(worker, 1, REQ);
+    rig.finish(worker, 2);
+    assert_eq!(rig.count("/topic/release_key?id=0000000000000001"), 1);
+    rig.call(8, 0, "c d").unwrap();
+    rig.held(worker).into_iter().for_each(|seq| rig.finish(worker, seq));
+    for _ in 0..5 {
+        rig.pass_ms(1000);
+        rig.settle();
+    }
+    assert_eq!(rig.call(7, 50, "b a"), Err(PublishError::CallForgotten));
+    assert_eq!(rig.call(8, 50, "c d"), checked(3, 2), "it came after the release");
+    assert_eq!(rig.stored(), "a b c d");
+}
+
+#[test]
 fn a_repeated_batch_stores_its_released_message_and_none_without_a_key() {
     let mut rig = Rig::new("dedup_key=json:/o&missing_key=accept&max_attempts=1");
     rig.call(7, 0, "a/x b").unwrap();
