@@ -42,9 +42,6 @@ use crate::registry::ConnectionRecord;
 use crate::seats::{NoSeat, Seat, Seats};
 use crate::transport::Transport;
 
-/// What a connection keeps back behind a waiting duplicate. More could hide that its producer has closed.
-const WITHHELD_BYTES_MAX: usize = 256 << 10;
-
 /// Rounds in one wake-up before other tasks get their turn.
 const ROUNDS_MAX: usize = 8;
 /// After this time in one wake-up, a connection finishes its round and lets other tasks run.
@@ -62,7 +59,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(1);
 const LINGER_TIME: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 4 << 20;
 
-/// A command of more bytes needs room before it is read completely.
+/// A command of more bytes needs room before it is read completely. So does more input behind a waiting duplicate.
 const COMMAND_BYTES_FREE: usize = 16 * 1024;
 
 /// How long a TLS handshake may take.
@@ -208,6 +205,8 @@ struct Shell {
     /// Room for the large command that is arriving.
     room: Option<Arriving>,
     waiting_for_room: Option<Waiting<Arriving>>,
+    /// Room for the input behind a waiting duplicate.
+    withheld_room: Vec<Admitted>,
     place: Arc<Place>,
     subscribing: Option<Waiting<Result<Subscription, SubscribeError>>>,
     busy: BusyQueue,
@@ -288,6 +287,7 @@ impl Shell {
             admitting: None,
             room: None,
             waiting_for_room: None,
+            withheld_room: Vec::new(),
             place,
             subscribing: None,
             seats,
@@ -425,7 +425,8 @@ impl Shell {
         let has_closed = if self.input_ended {
             !self.machine.has_unsubmitted_input()
         } else {
-            self.machine.has_back_pressure() && transport.socket().is_closed_by_peer()
+            let may_not_read = self.machine.has_back_pressure() || self.machine.withholds_publish();
+            may_not_read && transport.socket().is_closed_by_peer()
         };
         if has_closed {
             self.publisher.leave();
@@ -494,8 +495,10 @@ impl Shell {
         progress |= self.poll_authenticating(cx, now);
         progress |= self.poll_max_defer(cx, now);
         let had_begun = self.machine.has_begun();
-        let may_withhold = !self.input_ended && self.input.bytes().len() < WITHHELD_BYTES_MAX;
-        self.machine.has_waiting_duplicate = may_withhold && self.publisher.has_waiting_duplicate();
+        self.machine.has_waiting_duplicate = !self.input_ended && self.publisher.has_waiting_duplicate();
+        if !self.machine.has_waiting_duplicate {
+            self.withheld_room.clear();
+        }
         while let Some(request) = self.machine.next(self.input.bytes(), self.input_ended, now) {
             progress = true;
             match request {
@@ -800,20 +803,36 @@ impl Shell {
     }
 
     fn poll_read(&mut self, transport: &mut Transport, cx: &mut Context<'_>, now: Now) -> io::Result<bool> {
-        if self.machine.discards_input() && !self.input_ended {
-            return self.poll_discard(transport, cx);
+        if self.input_ended {
+            return Ok(false);
         }
-        if self.machine.withholds_publish() && !self.input_ended {
-            return self.poll_withheld(transport, cx);
+        if self.machine.discards_input() {
+            self.room = None;
+            self.waiting_for_room = None;
+            let read = self.poll_piece(transport, 0, cx, now);
+            self.input.bytes().clear();
+            return read;
         }
-        if self.input_ended || !self.machine.wants_input() {
+        // It reads on behind a waiting duplicate, to see whether the producer closes. That would repeat nothing.
+        if self.machine.withholds_publish() {
+            return Ok(self.take_withheld_room() && self.poll_piece(transport, 0, cx, now)?);
+        }
+        if !self.machine.wants_input() {
             return Ok(false);
         }
         let wanted = self.machine.wanted_bytes();
         let bytes = self.input.bytes().len() + wanted;
-        if !self.poll_room(bytes, cx, now) {
-            return Ok(false);
-        }
+        Ok(self.poll_room(bytes, cx, now) && self.poll_piece(transport, wanted, cx, now)?)
+    }
+
+    /// Reads once. Returns whether that was progress.
+    fn poll_piece(
+        &mut self,
+        transport: &mut Transport,
+        wanted: usize,
+        cx: &mut Context<'_>,
+        now: Now,
+    ) -> io::Result<bool> {
         let is_short = self.broker.admission().is_busy();
         match self.input.poll_read(transport, wanted, is_short, cx) {
             Poll::Pending => Ok(false),
@@ -833,31 +852,19 @@ impl Shell {
         }
     }
 
-    /// Reads on behind a waiting duplicate, to see whether the producer closes. It would then repeat nothing.
-    fn poll_withheld(&mut self, transport: &mut Transport, cx: &mut Context<'_>) -> io::Result<bool> {
-        match self.input.poll_read(transport, 0, true, cx) {
-            Poll::Pending => return Ok(false),
-            Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
-            Poll::Ready(count) => {
-                let count = count?;
-                self.input_ended = count == 0;
-                self.metrics.read_bytes.increment(count as u64);
+    /// Whether more may be read behind a waiting duplicate: as much as behind any unanswered publish.
+    fn take_withheld_room(&mut self) -> bool {
+        let bytes = self.input.bytes().len();
+        if bytes >= self.config.read_ahead_bytes_max() {
+            return false;
+        }
+        while bytes > (self.withheld_room.len() + 1) * COMMAND_BYTES_FREE {
+            match self.broker.admission().try_admit(COMMAND_BYTES_FREE) {
+                Some(admitted) => self.withheld_room.push(admitted),
+                None => return false,
             }
         }
-        Ok(true)
-    }
-
-    fn poll_discard(&mut self, transport: &mut Transport, cx: &mut Context<'_>) -> io::Result<bool> {
-        self.room = None;
-        self.waiting_for_room = None;
-        let read = self.input.poll_read(transport, 0, false, cx);
-        self.input.bytes().clear();
-        match read {
-            Poll::Pending => return Ok(false),
-            Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
-            Poll::Ready(count) => self.input_ended = count? == 0,
-        }
-        Ok(true)
+        true
     }
 
     /// Whether the command that has begun, which has so many bytes, may be read on.

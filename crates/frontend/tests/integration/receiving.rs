@@ -379,11 +379,14 @@ async fn a_connection_whose_duplicate_waits_stores_no_further_publish() {
     producer.send(&[publish(b"held"), publish(b"a")].concat()).await;
     assert_eq!(next_body().await, "YQ==");
     producer.publish(b"c").await;
+    for byte in 0..8 {
+        producer.publish(&vec![byte; 500_000]).await;
+    }
     post(&node, "/pub?topic=t", "b").await;
     assert_eq!(next_body().await, "Yg==");
     let finish = json!({"items": [{"receipt": held["messages"][0]["receipt"], "action": "finish"}]});
     post(&node, "/settle?topic=t&channel=c", &finish.to_string()).await;
-    for _ in 0..3 {
+    for _ in 0..11 {
         assert_eq!(producer.frame().await, Some(ok()));
     }
     assert_eq!(next_body().await, "Yw==");
@@ -400,6 +403,9 @@ async fn what_a_producer_sends_behind_a_waiting_duplicate_is_stored_when_it_clos
     producer.send(&[publish(b"held"), publish(b"a")].concat()).await;
     assert_eq!(next_body().await, "YQ==");
     producer.publish(b"c").await;
+    for byte in 0..8 {
+        producer.publish(&vec![byte; 500_000]).await;
+    }
     post(&node, "/pub?topic=t", "b").await;
     assert_eq!(next_body().await, "Yg==");
     drop(producer);
