@@ -41,8 +41,8 @@ func (c *cluster) checkAgreement(ctx context.Context, target *node) *failure {
 	if deadline, ok := ctx.Deadline(); ctx.Err() != nil || (ok && time.Until(deadline) <= 0) {
 		return &failure{code: "NO_ANSWER", detail: "the call has ended while it asked the addresses for their cluster"}
 	}
-	if len(names) > 1 {
-		detail := "the addresses belong to different clusters, so the client waits for its first address: "
+	if len(names) > 1 || names["unknown"] {
+		detail := "the addresses are starting or belong to different clusters, so the client waits: "
 		return &failure{code: "OTHER_CLUSTER", detail: detail + strings.Join(claims, ", "), isAnswerOfNode: true}
 	}
 	c.membership.mu.Lock()

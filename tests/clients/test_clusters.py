@@ -10,7 +10,7 @@ from harness.waiting import wait_for
 
 from cluster import Cluster
 from drivers import expect, play
-from proxy import HeldAnswer, Proxy, node_error, pass_on, with_short_wait
+from proxy import Answer, HeldAnswer, Proxy, node_error, pass_on, with_short_wait
 
 FOLLOWS = "follows another cluster"
 BELONGS = "belongs to another cluster"
@@ -117,6 +117,25 @@ class Clusters(unittest.TestCase):
             first.usual_step = with_short_wait
             expect(call.take(), outcome="ok")
             worker.stop_after(expect(worker.take(), body="first"))
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
+    def test_a_new_client_trusts_no_address_while_another_one_is_starting(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
+            first.usual_step = DOWN
+            third.ping_step = Answer(500, b"NOK - the node is recovering", {"X-NSQ-Cluster": "unknown"})
+            stale.ping_step = None
+            call = client_of(driver, first, stale, third).begin_publish(topic, "x")
+            wait_for("two rounds of pings", lambda: len(third.pings) >= ROUNDS)
+            stale.ping_step = pass_on
+            seen = len(third.pings)
+            wait_for("two more rounds", lambda: len(third.pings) >= seen + ROUNDS)
+            self.assertEqual(stale.requests + third.requests, [])
+            first.usual_step = with_short_wait
+            expect(call.take(), outcome="ok")
             self.expect_untouched(self.other, topic)
 
         play(self, scene)

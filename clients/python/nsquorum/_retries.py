@@ -150,8 +150,8 @@ class Call:
         others = self.cluster.nodes[1:]
         answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, self.deadline) for node in others}
         names = {node.authority: name for node in others if (name := answers[node].headers.get(NAME_HEADER.lower()))}
-        if len(set(names.values())) > 1:
-            detail = f"the addresses belong to different clusters, so the client waits for its first address: {names}"
+        if len(set(names.values())) > 1 or "unknown" in names.values():
+            detail = f"the addresses are starting or belong to different clusters, so the client waits: {names}"
             return Failure(Kind.ELSEWHERE, "OTHER_CLUSTER", detail, is_answer_of_node=True)
         if time.monotonic() + TICK_S >= self.deadline:
             return Failure(Kind.ELSEWHERE, "NO_ANSWER", "the time ran out while asking the addresses for their cluster")

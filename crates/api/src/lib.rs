@@ -61,6 +61,9 @@ pub const SEEKS_LEADER_HEADER: &str = "x-nsq-seeks-leader";
 /// Header of the libraries' requests and of their answers: the client's cluster, and the node's.
 pub const CLUSTER_HEADER: &str = "x-nsq-cluster";
 
+/// The value of [`CLUSTER_HEADER`] with which a client asks for the node's cluster, and a starting node answers.
+pub const CLUSTER_UNKNOWN: &str = "unknown";
+
 /// Header of a request whose client has found other clusters at all addresses that its own had.
 pub const CLUSTER_GONE_HEADER: &str = "x-nsq-cluster-gone";
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hyper::header::HeaderName;
-use nsquorum_api::ErrorCode;
+use hyper::header::{HeaderName, HeaderValue};
+use nsquorum_api::{CLUSTER_HEADER, CLUSTER_UNKNOWN, ErrorCode};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SetOnce};
 
@@ -63,6 +63,23 @@ impl<S> Gate<S> {
     }
 }
 
+/// Whether a client wants to learn the node's cluster.
+pub fn asks_for_cluster(request: &Request) -> bool {
+    let named = request.headers().get(CLUSTER_HEADER);
+    named.is_some_and(|value| value == CLUSTER_UNKNOWN)
+}
+
+fn answer_to_ping(request: &Request) -> Response {
+    let text = "NOK - the node is recovering".to_owned();
+    let mut response = Reply::Plain(StatusCode::INTERNAL_SERVER_ERROR, text).into_response();
+    // Otherwise a new client would count this address as down, and trust a stale one.
+    if asks_for_cluster(request) {
+        let unknown = HeaderValue::from_static(CLUSTER_UNKNOWN);
+        response.headers_mut().insert(CLUSTER_HEADER, unknown);
+    }
+    response
+}
+
 impl<S> Default for Gate<S> {
     fn default() -> Self {
         Self::new()
@@ -89,11 +106,7 @@ impl<S: Service> Service for Gate<S> {
         };
         match service {
             Some(service) => service.handle(request).await,
-            None if request.uri().path() == "/ping" => Reply::Plain(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "NOK - the node is recovering".to_owned(),
-            )
-            .into_response(),
+            None if request.uri().path() == "/ping" => answer_to_ping(request),
             None => {
                 let refusal =
                     ErrorCode::Recovering.because(why().map_or("the node is starting".into(), |(why, _)| why));

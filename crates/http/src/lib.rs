@@ -42,7 +42,7 @@ pub use access::{
 pub use body::{BodyError, BodyReader, DRAIN_BYTES_MAX, drain_time, read_body};
 pub use client::{ExchangeError, SMALL_ANSWER_BYTES_MAX, ServerAnswer, exchange};
 pub use disconnects::log_disconnect;
-pub use gate::Gate;
+pub use gate::{Gate, asks_for_cluster};
 pub use handshake::{RenewableAcceptor, log_failed_handshake};
 pub use nsqadmin::{PossibleTombstone, is_from_nsqadmin};
 pub use nsquorum_api::Effect;

@@ -1,12 +1,9 @@
 //! A client stays with the cluster that first answered it. Each of its requests names that cluster.
 
 use hyper::header::HeaderValue;
-use nsquorum_api::{CLUSTER_GONE_HEADER, CLUSTER_HEADER, Error, ErrorCode, SEEKS_LEADER_HEADER};
+use nsquorum_api::{CLUSTER_GONE_HEADER, CLUSTER_HEADER, CLUSTER_UNKNOWN, Error, ErrorCode, SEEKS_LEADER_HEADER};
 use nsquorum_http::{Request, Response};
 use nsquorum_ids::{ClusterId, ClusterIdentity};
-
-/// What a client sends as its cluster to learn the node's.
-const UNKNOWN: &str = "unknown";
 
 /// How sure a client is of its cluster.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +53,7 @@ fn why_not(own: ClusterIdentity, named: ClusterIdentity, search: Search) -> Opti
 /// Refuses a request that names a cluster for which `own` cannot stand.
 pub(super) fn check_cluster(request: &Request, own: ClusterIdentity) -> Result<(), Error> {
     let headers = request.headers();
-    let Some(value) = headers.get(CLUSTER_HEADER).filter(|value| *value != UNKNOWN) else {
+    let Some(value) = headers.get(CLUSTER_HEADER).filter(|value| *value != CLUSTER_UNKNOWN) else {
         return Ok(());
     };
     let invalid = || ErrorCode::InvalidRequest.because("X-NSQ-Cluster must repeat that header of an answer");
@@ -76,13 +73,6 @@ pub(super) fn check_cluster(request: &Request, own: ClusterIdentity) -> Result<(
         ))),
         None => Ok(()),
     }
-}
-
-pub(super) fn asks_for_cluster(request: &Request) -> bool {
-    request
-        .headers()
-        .get(CLUSTER_HEADER)
-        .is_some_and(|value| value == UNKNOWN)
 }
 
 pub(super) fn name_cluster(response: &mut Response, own: ClusterIdentity) {

@@ -40,15 +40,15 @@ use nsquorum_api::{DUPLICATE_HEADER, Effect, MESSAGE_ID_HEADER, NOT_LEADER_HEADE
 use nsquorum_broker::{Broker, ClientDescription, FORWARDER_AGENT, Health, NodeDescription};
 use nsquorum_http::{
     AuditEntry, Gate, HttpError, Method, Port, Prospect, Reply, Request, Resolution, Response, RouteOfNsq, RoutedReply,
-    Service, StatusCode, StopSignal, client_of, names_in, refusal_response, team_of,
+    Service, StatusCode, StopSignal, asks_for_cluster, client_of, names_in, refusal_response, team_of,
 };
 use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
 use tokio::sync::Semaphore;
 
-use self::client_cluster::{asks_for_cluster, check_cluster, name_cluster};
+use self::client_cluster::{check_cluster, name_cluster};
 use self::tombstones::TombstoneWatch;
-use self::worker_advice::{wants_advice, with_advice};
+use self::worker_advice::with_advice;
 use crate::config::FrontendConfig;
 use crate::metrics::FrontendMetrics;
 use crate::registry::ConnectionRegistry;
@@ -380,7 +380,7 @@ impl Service for HttpFrontend {
             .await
         {
             Ok(permit) => permit,
-            Err(denial) if endpoint == Endpoint::Receive && wants_advice(request) => {
+            Err(denial) if endpoint == Endpoint::Receive => {
                 return denial_of_worker(&denial, Target::from(&names));
             }
             Err(refusal) => return refusal_response(&refusal),

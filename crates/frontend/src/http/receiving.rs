@@ -15,7 +15,7 @@ use super::HttpFrontend;
 use super::poll_ids::{poll_id, unanswered_polls};
 use super::receipt::{Receipts, Signing};
 use super::settle_items::{Items, invalid, short_text};
-use super::worker_advice::{wants_advice, with_advice};
+use super::worker_advice::with_advice;
 use crate::config::Corruption;
 
 /// A hundred items, each with a stack trace as its reason.
@@ -89,11 +89,7 @@ impl HttpFrontend {
         let unanswered = unanswered_polls(request)?;
         let admitted = self.config.drain.admit();
         let ticket = admitted.map_err(|draining| ErrorCode::Unavailable.because(draining.to_string()))?;
-        let wants_advice = wants_advice(request);
-        let advised = |error| match wants_advice {
-            true => with_advice(error, of.topic.as_str(), of.channel.as_str()),
-            false => error,
-        };
+        let advised = |error| with_advice(error, of.topic.as_str(), of.channel.as_str());
         let returned = self.broker.return_unanswered(&of.topic, &of.channel, unanswered).await;
         returned.map_err(advised)?;
 

@@ -138,7 +138,8 @@ impl Items {
                     let (result, note) = result_of(*action, settled);
                     answer.results.push(result);
                     notes.extend(note);
-                    if let Some(time) = asked.time.filter(|_| settled.is_done)
+                    if settled.is_done
+                        && let Some(time) = asked.time
                         && let Some(lasts) = time.cut_to(settled.granted)
                     {
                         let seconds = seconds(lasts);

@@ -1,15 +1,8 @@
 //! The command that lets a refused worker read its channel.
 
-use nsquorum_api::receiving::EACH_ITEM_HEADER;
 use nsquorum_api::{Error, ErrorCode};
-use nsquorum_http::Request;
 
-/// A worker that leaves the words about its items to the node has none of its own about a refusal either.
-pub(super) fn wants_advice(request: &Request) -> bool {
-    request.headers().contains_key(EACH_ITEM_HEADER)
-}
-
-/// The same refusal with that command, if there is one.
+/// Adds that command to the refusal's detail, if a command can help.
 pub(super) fn with_advice(mut error: Error, topic: &str, channel: &str) -> Error {
     let set = format!("nsquorum channel set {topic} {channel}");
     let advice = match error.code {

@@ -124,3 +124,15 @@ async fn requests_wait_for_a_service_that_starts_and_probes_do_not() {
     gate.open(Echo);
     assert_eq!(answering.await, ("HTTP/1.1 200 OK".to_owned(), "|".to_owned()));
 }
+
+#[tokio::test]
+async fn a_starting_node_says_that_its_cluster_is_unknown_to_those_who_ask() {
+    for (question, is_told) in [("X-NSQ-Cluster: unknown\r\n", true), ("", false)] {
+        let mut stream = connect(Arc::new(Gate::<Echo>::new())).await;
+        let ping = format!("GET /ping?wait=false HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{question}\r\n");
+        stream.write_all(ping.as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await.unwrap();
+        assert_eq!(answer.to_lowercase().contains("x-nsq-cluster: unknown"), is_told);
+    }
+}

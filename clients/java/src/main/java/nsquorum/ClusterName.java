@@ -22,10 +22,10 @@ final class ClusterName {
     }
 
     synchronized void takeAgreed(Map<Node, String> names) throws Failure {
-        if (Set.copyOf(names.values()).size() > 1) {
+        if (Set.copyOf(names.values()).size() > 1 || names.containsValue("unknown")) {
             var addresses = names.keySet().stream().map(Node::authority).toList();
             throw Failure.ofUnsent("OTHER_CLUSTER", "the addresses " + String.join(", ", addresses)
-                    + " belong to different clusters, so the client waits for its first address");
+                    + " are starting or belong to different clusters, so the client waits");
         }
         names.forEach((node, answered) -> learn(null, answered, node, true));
     }
