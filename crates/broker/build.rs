@@ -12,6 +12,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile([&file], [root])?;
     prost_build::Config::new()
         .boxed(".nsquorum.topic.v1.Reply.reply.effect")
+        .boxed(".nsquorum.topic.v1.Question.asked.poll")
         .bytes(["."])
         .compile_fds(descriptors)?;
     Ok(())

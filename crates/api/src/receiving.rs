@@ -33,6 +33,8 @@ pub const UNANSWERED_MAX: usize = 32;
 pub const EACH_ITEM_HEADER: &str = "X-NSQ-Each-Item";
 /// The header of a request to `/receive` whose worker has no free handler.
 pub const AHEAD_HEADER: &str = "X-NSQ-Ahead";
+/// The header of a request to `/receive` that waits for messages although it has items.
+pub const WAIT_HEADER: &str = "X-NSQ-Wait";
 /// Below the 30 s after which common clients and proxies give up.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
@@ -175,7 +177,7 @@ pub struct ReceivedMessage {
     pub receipt: String,
 }
 
-/// The body of `/settle`. `/receive` may have it too, and then does not wait for messages.
+/// The body of `/settle`. `/receive` may have it too, and then waits for messages only with `X-NSQ-Wait`.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Settle {

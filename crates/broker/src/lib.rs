@@ -80,11 +80,12 @@ pub use administration::message_history::{TraceRequest, Traced};
 pub use administration::sifting::{SearchPlace, Sifted};
 pub use broker::subscription_handle::{Subscription, SubscriptionHandle};
 pub use broker::{
-    Broker, BrokerConfig, ClusterHandle, CreateError, Health, Leaders, OtherNode, PipelinedPublisher, Poll, PollAnswer,
-    Polled, Unforwarded,
+    Broker, BrokerConfig, ClusterHandle, CreateError, Health, Leaders, OtherNode, PipelinedPublisher, PollAnswer,
+    Results, Unforwarded,
 };
 pub use consuming::client_description::ClientDescription;
 pub use consuming::nearness::{DeliveriesByNearness, Nearness, Topology};
+pub use consuming::poll::{Poll, Polled};
 pub use consuming::subscription::{
     DeliveryReceiver, PREFETCH_WAIT_MAX, SubscribeError, SubscriptionEvent, SubscriptionId, SubscriptionOptions,
     UNWRITTEN_BYTES_MAX,

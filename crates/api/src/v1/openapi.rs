@@ -14,7 +14,7 @@ use super::routes::Route;
 use crate::error::Error;
 use crate::receiving::{
     AHEAD_HEADER, ChannelQuery, EACH_ITEM_HEADER, FAILURE, FailureQuery, POLL_HEADER, RECEIVE, ReceiveQuery, Received,
-    SETTLE, Settle, Settled, UNANSWERED_HEADER,
+    SETTLE, Settle, Settled, UNANSWERED_HEADER, WAIT_HEADER,
 };
 
 #[derive(IntoParams)]
@@ -115,8 +115,9 @@ fn worker_headers(path: &str) -> Vec<serde_json::Value> {
     );
     let each_item = header(EACH_ITEM_HEADER, "`true`: no item refuses another.");
     let ahead = header(AHEAD_HEADER, "`true`: no handler is free, so no last attempt comes.");
+    let wait = header(WAIT_HEADER, "`true`: a request with items waits for messages too.");
     match path {
-        RECEIVE => vec![poll, unanswered, each_item, ahead],
+        RECEIVE => vec![poll, unanswered, each_item, ahead, wait],
         SETTLE => vec![unanswered, each_item],
         _ => Vec::new(),
     }

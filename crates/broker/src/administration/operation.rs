@@ -12,6 +12,7 @@ use nsquorum_topic::{ChannelSetUp, PollId, SetUp, Setting, TopicState};
 use super::message_history::{TraceRequest, Traced};
 use super::sifting::{SearchPlace, Sifted};
 use crate::consuming::leases::{LeaseOutcome, LeaseStep, Settled, Settlement};
+use crate::consuming::poll::{Poll, PollName, Polled};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
@@ -22,6 +23,10 @@ pub(crate) enum Operation {
     /// A change that is no dry run has an id, by which a leader recognises its repetition.
     Change(TopicChange, ChangeOptions),
     Consume(ChannelName, Consumption),
+    /// Waits at the leader, and is answered by [`Answer::Polled`]. It replaces an earlier copy of its request.
+    Poll(ChannelName, PollName, Box<Poll>),
+    /// Ends a poll's request, and returns the messages that it has got.
+    Abandon(ChannelName, PollName),
     /// One step of a search for a text.
     Find(String, SearchPlace),
     Export(PageStart),
@@ -47,7 +52,7 @@ pub(crate) enum Consumption {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settling {
     pub(crate) items: Vec<Settlement>,
-    /// They are finishes of a worker that has found no message, so they may wait for the next entry.
+    /// They are finishes of a worker that asks for more messages, so they may wait for the next entry.
     pub(crate) may_linger: bool,
     /// An item with a shortfall takes effect as far as it can. Otherwise it refuses all items.
     pub(crate) is_itemized: bool,
@@ -64,6 +69,7 @@ pub(crate) enum Answer {
     Effect(Box<Effect>),
     /// For each item.
     Settled(Vec<Settled>),
+    Polled(Vec<Polled>),
     Sifted(Sifted),
     Page(Page),
     Traced(Traced),

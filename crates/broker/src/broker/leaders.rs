@@ -198,7 +198,7 @@ impl Leaders {
         } else {
             ""
         };
-        let answer = tokio::time::timeout(ADMIN_TIMEOUT, Box::pin(self.ask_leaders(topic, &operation))).await;
+        let answer = tokio::time::timeout(ADMIN_TIMEOUT, Box::pin(self.ask_leaders(topic, || operation.clone()))).await;
         answer.unwrap_or_else(|_| {
             Err(unavailable(format!(
                 "no leader of the topic has answered in time{outcome}"
@@ -206,25 +206,25 @@ impl Leaders {
         })
     }
 
-    /// Asks one leader after the other, until one answers.
-    async fn ask_leaders(&self, topic: &TopicName, operation: &Operation) -> OperationResult {
+    /// Asks one leader after the other, until one answers. `make` gives the operation for each of them.
+    pub(super) async fn ask_leaders(&self, topic: &TopicName, make: impl Fn() -> Operation) -> OperationResult {
         // After a lost answer only the same topic is asked again: a later one of its name does not know the request.
         let mut unanswered = None;
         let mut has_caught_up = false;
         loop {
             let task = unanswered.clone().or_else(|| self.routes.task_of_latest(topic));
             let (answer, answered) = oneshot::channel();
-            let request = TopicInput::Client(ClientRequest::Operation {
-                operation: operation.clone(),
-                answer,
-            });
+            let operation = make();
+            let may_be_repeated = operation.may_be_repeated();
+            let has_effect = operation.has_effect();
+            let request = TopicInput::Client(ClientRequest::Operation { operation, answer });
             let is_sent = task.as_ref().is_some_and(move |task| task.send(request).is_ok());
             match answered.await {
                 Ok(Err(error)) if error.code == ErrorCode::TopicNotFound => {}
                 Ok(answer) => return answer,
                 Err(_) if !is_sent => {}
-                Err(_) if operation.may_be_repeated() => {
-                    unanswered = if operation.has_effect() { task } else { None };
+                Err(_) if may_be_repeated => {
+                    unanswered = if has_effect { task } else { None };
                     continue;
                 }
                 Err(_) => return Err(unavailable("the leader's answer was lost; it may have happened")),

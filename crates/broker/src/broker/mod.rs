@@ -25,6 +25,7 @@ mod receiving;
 mod restoring;
 mod routes;
 mod shared_limits;
+mod subscribed_polls;
 mod subscribing;
 pub(crate) mod subscription_handle;
 
@@ -74,7 +75,7 @@ pub(crate) use forwarding::Outbox;
 pub use forwarding::Unforwarded;
 pub use leaders::Leaders;
 pub use pipelining::PipelinedPublisher;
-pub use receiving::{Poll, PollAnswer, Polled};
+pub use receiving::{PollAnswer, Results};
 
 /// Concurrent disk reads for all channels of a node. Each holds about 1 MiB, or one larger entry.
 const DISK_READS_MAX: usize = 16;

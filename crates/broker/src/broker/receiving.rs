@@ -1,56 +1,32 @@
-//! Consumers without a connection.
-//!
-//! A poll is a short subscription. Before it answers, the leader takes its deliveries over and times their leases.
-//! Whatever a poll does not hand over goes back without an attempt, as for any consumer that never saw it.
+//! Consumers without a connection. A poll is one operation, which waits at the topic's leader.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::{Error, ErrorCode, Id};
-use nsquorum_ids::GroupId;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::PollId;
 use tokio::time::timeout;
 
 use super::Broker;
 use super::leaders::{ADMIN_TIMEOUT, misunderstood};
-use super::subscription_handle::Subscription;
 use crate::administration::operation::{Answer, Consumption, Operation, Settling};
-use crate::administration::refusals::{no_topic, unavailable};
+use crate::administration::refusals::unavailable;
 use crate::consuming::client_description::ClientDescription;
-use crate::consuming::leases::{
-    Delivery, DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, LeaseTable, Settled, Settlement,
-};
-use crate::consuming::subscription::{SubscriptionEvent, SubscriptionOptions};
+use crate::consuming::leases::{LeaseOutcome, LeaseStep, Settled, Settlement};
+use crate::consuming::poll::{Poll, PollName, Polled};
+use crate::consuming::subscription::SubscribeError;
 
-/// Bodies of one answer, unless it has only one. In base64 they stay below 5 MiB.
-const BODY_BYTES_MAX: usize = 3 << 20;
+/// How long a cancelled poll waits for its leader to confirm that it holds nothing. A stopping node waits with it.
+const ABANDON_WAIT: Duration = Duration::from_secs(1);
 
-/// A message that waits may have to be read from the disk, and to come from another node.
-const WAIT_MIN: Duration = Duration::from_millis(250);
-
-/// A wish for messages.
-#[derive(Clone, Debug)]
-pub struct Poll {
-    /// Who asks.
-    pub client: ClientDescription,
-    /// At most so many.
-    pub count: u32,
-    /// How long to wait for the first.
-    pub wait: Duration,
-    /// How long they are held.
-    pub lease: Duration,
-    /// How long they can be held with extensions.
-    pub lease_max: Duration,
-    /// With an id its leases go into the log, if the cluster has the feature level for that.
-    pub id: Option<PollId>,
-    /// What the worker has done with earlier messages. It shares an entry with the new leases. A poll that has any
-    /// does not wait for messages.
-    pub settlements: Vec<Settlement>,
+/// What a worker has done with earlier messages.
+#[derive(Clone, Debug, Default)]
+pub struct Results {
+    /// One for each message.
+    pub items: Vec<Settlement>,
     /// As for [`Broker::settle`].
     pub is_itemized: bool,
-    /// Whether its worker has no free handler.
-    pub is_ahead: bool,
 }
 
 /// What a poll has got.
@@ -58,197 +34,179 @@ pub struct Poll {
 pub struct PollAnswer {
     /// The messages that the worker holds now.
     pub messages: Vec<Polled>,
-    /// For each of the poll's settlements.
+    /// For each of its results.
     pub settled: Vec<Settled>,
-    /// Whether the poll's id has counted, so that its leases outlast their leader.
-    pub is_durable: bool,
 }
 
-/// A message whose lease the leader holds.
-#[derive(Clone, Debug)]
-pub struct Polled {
-    /// Its topic's group.
-    pub group: GroupId,
-    /// Its id.
-    pub id: Id,
-    /// The rest.
-    pub delivery: Delivery,
+/// Abandons a poll at its leader, unless the worker gets the answer.
+struct OpenPoll<'a> {
+    broker: &'a Broker,
+    topic: &'a TopicName,
+    channel: &'a ChannelName,
+    name: PollName,
+    is_closed: bool,
 }
 
-/// Ends the subscription, also when its request is dropped.
-struct Subscribed {
-    subscription: Subscription,
-    /// Leases that may have begun, and that the worker will not hear of.
-    unanswered: Vec<DeliveryToken>,
-}
-
-impl Drop for Subscribed {
+impl Drop for OpenPoll<'_> {
     fn drop(&mut self) {
-        let returned = self.unanswered.iter().map(|token| LeaseEvent {
-            token: token.leased(),
-            outcome: LeaseOutcome::Returned,
-        });
-        let handle = &self.subscription.handle;
-        // In this order, so that no lease can begin after it has been returned.
-        handle.disconnect(LeaseTable::default().disconnect());
-        handle.events(returned.collect());
+        if self.is_closed {
+            return;
+        }
+        let broker = self.broker.clone();
+        let topic = self.topic.clone();
+        let abandon = self.abandonment();
+        // If this fails, the messages wait for the worker's report, or for their leases.
+        let abandoning = async move { drop(broker.leaders().ask(&topic, abandon).await) };
+        self.broker.environment().spawn.spawn(Box::pin(abandoning));
     }
 }
 
-impl Subscribed {
-    /// Waits for a message, and takes those that the leader has sent with it.
-    async fn gather(&mut self, poll: &Poll) -> Result<Vec<Delivery>, Error> {
-        let Subscription { handle, deliveries, .. } = &mut self.subscription;
-        handle.written(0);
-        handle.ready(poll.count);
-        let waits = poll.settlements.is_empty();
-        let mut first = None;
-        if waits {
-            first = timeout(poll.wait.max(WAIT_MIN), deliveries.next()).await.ok().flatten();
-        }
-        // Before the round trip, so that no delivery comes too late and wastes its share of a rate.
-        handle.ready(0);
-        if !waits || first.is_some() && deliveries.0.len() + 1 < poll.count as usize {
-            timeout(ADMIN_TIMEOUT, handle.clone().round_trip())
-                .await
-                .map_err(|_| no_leader())?;
-        }
-        let (mut gathered, mut bytes) = (Vec::new(), 0);
-        for event in first
-            .into_iter()
-            .chain(std::iter::from_fn(|| deliveries.0.try_recv().ok()))
-        {
-            let SubscriptionEvent::Deliver(delivery) = event else {
-                continue;
+impl OpenPoll<'_> {
+    fn abandonment(&self) -> Operation {
+        Operation::Abandon(self.channel.clone(), self.name)
+    }
+
+    async fn messages(&self, poll: &Poll) -> Result<Vec<Polled>, Error> {
+        let clock = &self.broker.environment().clock;
+        let until = clock.now() + poll.wait;
+        let rest_of_poll = || {
+            let client = ClientDescription {
+                is_poll: true,
+                ..poll.client.for_leader()
             };
-            bytes += delivery.body.len();
-            if !gathered.is_empty() && (bytes > BODY_BYTES_MAX || gathered.len() >= poll.count as usize) {
-                break;
-            }
-            // A library names its polls, and may be fetching ahead. Its crash would bury every last attempt it holds.
-            let comes_alone = poll.id.is_some() && delivery.allows_prefetch && delivery.is_last_attempt;
-            if delivery.is_last_attempt && poll.is_ahead || comes_alone && !gathered.is_empty() {
-                break;
-            }
-            gathered.push(delivery);
-            if comes_alone {
-                break;
-            }
+            let wait = until.since(clock.now());
+            Operation::Poll(
+                self.channel.clone(),
+                self.name,
+                Box::new(Poll { client, wait, ..*poll }),
+            )
+        };
+        let asking = self.broker.leaders().ask_leaders(self.topic, rest_of_poll);
+        let answer = timeout(poll.wait + ADMIN_TIMEOUT, asking).await;
+        match answer.map_err(|_| no_leader())?? {
+            Answer::Polled(messages) => Ok(messages),
+            _ => Err(misunderstood()),
         }
-        Ok(gathered)
+    }
+
+    /// Succeeds if the poll holds no message.
+    async fn abandon(&self) -> Result<(), Error> {
+        let asking = self.broker.leaders().ask(self.topic, self.abandonment());
+        timeout(ABANDON_WAIT, asking).await.map_err(|_| no_leader())?.map(drop)
     }
 }
 
-fn no_leader() -> Error {
+pub(super) fn no_leader() -> Error {
     unavailable("no leader of the topic has answered in time")
 }
 
 impl Broker {
-    /// Messages of a channel; none if `cancelled` resolves first. Creates nothing.
+    /// Messages of a channel; none if `cancelled` resolves first. The results wait for no message. Creates nothing.
     pub async fn receive(
         &self,
         topic: &TopicName,
         channel: &ChannelName,
         poll: Poll,
+        results: Results,
         cancelled: impl Future<Output = ()>,
     ) -> Result<PollAnswer, Error> {
         self.refuse_channel_if_forwarding(topic, channel)?;
-        let subscribed = Subscribed {
-            subscription: self.subscribe_poll(topic, channel, &poll).await?,
-            unanswered: Vec::new(),
-        };
-        tokio::select! {
-            biased;
-            () = cancelled => {}
-            answer = self.lease_messages(topic, channel, &poll, subscribed) => return answer,
+        self.refuse_if_forwarding()?;
+        if self.is_out_for(topic) {
+            return Err(unavailable(SubscribeError::out_of_service()));
         }
-        if !poll.settlements.is_empty() {
-            return Err(unavailable(
-                "the request has ended early; its items may still take effect",
-            ));
-        }
-        Ok(PollAnswer {
-            is_durable: poll.id.is_some(),
-            ..PollAnswer::default()
-        })
-    }
-
-    async fn subscribe_poll(
-        &self,
-        topic: &TopicName,
-        channel: &ChannelName,
-        poll: &Poll,
-    ) -> Result<Subscription, Error> {
-        let client = Arc::new(ClientDescription {
-            is_poll: true,
-            ..poll.client.clone()
-        });
-        let options = SubscriptionOptions {
-            client,
-            msg_timeout: poll.lease,
-            nearness: None,
-        };
-        let subscribe = || timeout(ADMIN_TIMEOUT, self.subscribe_once(topic, channel, options.clone()));
-        if let Ok(subscription) = subscribe().await.map_err(|_| no_leader())? {
-            return Ok(subscription);
-        }
-        // This finds the true cause, or a topic that was just created through another node.
-        self.settle(topic, channel, Vec::new(), false).await?;
-        subscribe().await.map_err(|_| no_leader())?.map_err(unavailable)
-    }
-
-    async fn lease_messages(
-        &self,
-        topic: &TopicName,
-        channel: &ChannelName,
-        poll: &Poll,
-        mut subscribed: Subscribed,
-    ) -> Result<PollAnswer, Error> {
-        let group = self.cluster().group_of(topic).ok_or_else(no_topic)?;
-        let deliveries = subscribed.gather(poll).await?;
-        let step = LeaseStep::Begin {
-            lease: poll.lease,
-            lease_max: poll.lease_max,
-            poll: poll.id,
-        };
-        let mut items = poll.settlements.clone();
-        for delivery in &deliveries {
-            subscribed.unanswered.push(delivery.token);
-            items.push(Settlement {
-                group,
-                token: delivery.token,
-                step,
-                reason: None,
-            });
-        }
-        // Also without deliveries: "no messages" is true only of a channel that exists and has a leader.
-        let is_finish = |item: &Settlement| item.step == LeaseStep::End(LeaseOutcome::Finished);
-        let settling = Settling {
-            may_linger: !items.is_empty() && items.iter().all(is_finish),
-            items,
-            is_itemized: poll.is_itemized,
-            poll: poll.id,
-        };
-        let results = self.consume(topic, channel, Consumption::Settle(settling)).await?;
-        let (settled, begun) = results
-            .split_at_checked(poll.settlements.len())
-            .ok_or_else(misunderstood)?;
-        subscribed.unanswered.clear();
-        let mut messages = Vec::new();
-        for (delivery, begun) in deliveries.into_iter().zip(begun) {
-            if begun.is_done {
-                let id = Id(subscribed.subscription.ids.of(delivery.token.seq));
-                messages.push(Polled { group, id, delivery });
-            } else {
-                // An earlier leader may have begun its lease.
-                subscribed.unanswered.push(delivery.token);
+        let has_results = !results.items.is_empty();
+        let level = self.cluster().started()?.metadata().borrow().feature_level();
+        let answer = if level >= FeatureLevel::CURRENT {
+            self.receive_parked(topic, channel, &poll, results, cancelled).await?
+        } else {
+            tokio::select! {
+                biased;
+                () = cancelled => None,
+                answer = Box::pin(self.receive_subscribed(topic, channel, &poll, results)) => Some(answer?),
             }
+        };
+        match answer {
+            Some(answer) => Ok(answer),
+            None if has_results => Err(unavailable(
+                "the request has ended early; its items may still take effect",
+            )),
+            None => Ok(PollAnswer::default()),
         }
-        Ok(PollAnswer {
-            messages,
-            settled: settled.to_vec(),
-            is_durable: poll.id.is_some(),
-        })
+    }
+
+    /// `None` if it is cancelled before its results are settled.
+    async fn receive_parked(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        poll: &Poll,
+        results: Results,
+        cancelled: impl Future<Output = ()>,
+    ) -> Result<Option<PollAnswer>, Error> {
+        let request = PollId::new(self.environment().random.next() | 1).expect("an odd number is not zero");
+        let name = PollName {
+            poll: poll.id.unwrap_or(request),
+            request,
+        };
+        let mut open = OpenPoll {
+            broker: self,
+            topic,
+            channel,
+            name,
+            is_closed: false,
+        };
+        let is_finish = |item: &Settlement| item.step == LeaseStep::End(LeaseOutcome::Finished);
+        let may_linger = results.items.iter().all(is_finish);
+        let mut settled = None;
+        let settling = async {
+            settled = Some(self.settle_results(topic, channel, results, may_linger).await?);
+            Ok::<(), Error>(())
+        };
+        let both = tokio::select! {
+            biased;
+            () = cancelled => None,
+            // The poll goes first, so that it does not take a message that the results return.
+            both = async { tokio::try_join!(biased; open.messages(poll), settling) } => Some(both?),
+            () = self.out_for(topic) => return Err(unavailable(SubscribeError::out_of_service())),
+        };
+        if both.is_none() {
+            open.abandon().await?;
+        }
+        open.is_closed = true;
+        let (messages, ()) = both.unwrap_or_default();
+        Ok(settled.map(|settled| PollAnswer { messages, settled }))
+    }
+
+    async fn receive_subscribed(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        poll: &Poll,
+        results: Results,
+    ) -> Result<PollAnswer, Error> {
+        let settled = self.settle_results(topic, channel, results, false).await?;
+        let messages = self.poll_by_subscription(topic, channel, poll).await?;
+        Ok(PollAnswer { messages, settled })
+    }
+
+    async fn settle_results(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        results: Results,
+        may_linger: bool,
+    ) -> Result<Vec<Settled>, Error> {
+        if results.items.is_empty() {
+            return Ok(Vec::new());
+        }
+        let settling = Settling {
+            items: results.items,
+            may_linger,
+            is_itemized: results.is_itemized,
+            poll: None,
+        };
+        self.consume(topic, channel, Consumption::Settle(settling)).await
     }
 
     /// Returns the messages of polls whose answers a worker has not got. That costs no attempt.
@@ -298,7 +256,7 @@ impl Broker {
         }
     }
 
-    async fn consume(
+    pub(super) async fn consume(
         &self,
         topic: &TopicName,
         channel: &ChannelName,

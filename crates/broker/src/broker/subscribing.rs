@@ -52,10 +52,7 @@ impl Broker {
         channel: &ChannelName,
         options: SubscriptionOptions,
     ) -> Result<Subscription, SubscribeError> {
-        if let Some(peers) = self.inner.peers.get()
-            && let Some(cluster) = self.inner.cluster.get()
-            && peers.is_out_for(topic, &**cluster)
-        {
+        if self.is_out_for(topic) {
             return Err(SubscribeError::out_of_service());
         }
         let id = SubscriptionId(self.inner.subscriptions.fetch_add(1, Ordering::Relaxed));
@@ -99,8 +96,14 @@ impl Broker {
         }
     }
 
-    /// Resolves when the topic's consumers must leave this node.
-    async fn out_for(&self, topic: &TopicName) {
+    /// Whether the topic's consumers must leave this node.
+    pub(super) fn is_out_for(&self, topic: &TopicName) -> bool {
+        let parts = self.inner.peers.get().zip(self.inner.cluster.get());
+        parts.is_some_and(|(peers, cluster)| peers.is_out_for(topic, &**cluster))
+    }
+
+    /// Resolves when they must.
+    pub(super) async fn out_for(&self, topic: &TopicName) {
         match self.inner.peers.get() {
             Some(peers) => peers.out_for(topic).await,
             None => std::future::pending().await,

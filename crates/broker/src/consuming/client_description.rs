@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use nsquorum_environment::WallTime;
 
 /// Who a consumer says it is, and what it negotiated. Shown as nsqd shows it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientDescription {
     /// IDENTIFY `client_id`; the remote IP address until then.
     pub client_id: String,

@@ -4,4 +4,5 @@ pub(crate) mod client_description;
 pub(crate) mod leases;
 pub(crate) mod lockout;
 pub(crate) mod nearness;
+pub(crate) mod poll;
 pub(crate) mod subscription;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use nsquorum_topic::PollId;
 use tokio::sync::mpsc;
 
 use super::client_description::ClientDescription;
@@ -25,6 +26,15 @@ pub struct SubscriptionId(pub u64);
 impl SubscriptionId {
     /// Holds what was received over HTTP.
     pub(crate) const POLLED: Self = Self(u64::MAX);
+
+    /// Stands for a parked poll. Its two highest bits are `01`, which no count of connections reaches.
+    pub(crate) const fn of_parked(request: PollId) -> Self {
+        Self((1 << 62) | (request.get() & (u64::MAX >> 2)))
+    }
+
+    pub(crate) const fn is_parked(self) -> bool {
+        self.0 >> 62 == 1
+    }
 }
 
 /// What a leader has to know of a new consumer.

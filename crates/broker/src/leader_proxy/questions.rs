@@ -36,6 +36,8 @@ impl OpenQuestion {
     /// Whether a leader may get it twice. The broker decides that for changes.
     pub(super) fn may_be_repeated(&self) -> bool {
         match self {
+            // The broker asks again, for what is left of the wait.
+            Self::Operation(Operation::Poll(..), _) => false,
             Self::Operation(operation, _) => !operation.has_effect(),
             _ => true,
         }

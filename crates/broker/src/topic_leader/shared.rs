@@ -5,10 +5,10 @@ use std::ops::ControlFlow;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::FeatureLevel;
 use nsquorum_storage::ENTRY_HEADER_BYTES;
-use nsquorum_topic::SessionId;
+use nsquorum_topic::{Event, SessionId};
 
 use super::outputs::{LeaderOutput, LeadershipEnd, Outputs};
-use super::pipeline::Pipeline;
+use super::pipeline::{Pipeline, Proposal};
 use super::served_topic::ServedTopic;
 use crate::publishing::publish::PublishResult;
 use crate::topic_shared::topic_context::{Replicas, TopicContext};
@@ -89,15 +89,18 @@ impl Shared<'_> {
         }
     }
 
-    /// Hands the shell the batches that are ready.
-    pub(super) fn propose(&mut self, now: Monotonic) {
+    /// Hands the shell the batches that are ready. Each also gets the events of `leases_for`, which go only once.
+    pub(super) fn propose(&mut self, now: Monotonic, mut leases_for: impl FnMut(Proposal<'_>) -> Vec<Event>) {
         let limits = &self.context.settings.limits;
         let level = self.context.feature_level;
         let term = self.topic.term;
-        while let Some(ready) =
+        while let Some(mut ready) =
             self.pipeline
                 .next(now, limits.proposals_max, limits.batch_bytes_max, ENTRY_HEADER_BYTES)
         {
+            for event in self.pipeline.last_proposal().map(&mut leases_for).unwrap_or_default() {
+                ready.builder.push_event(&event);
+            }
             metrics::histogram!("nsquorum_batch_messages").record(f64::from(ready.builder.message_count()));
             self.outputs.push(LeaderOutput::Propose {
                 term,

@@ -36,13 +36,7 @@ impl Framed<FromLeader> {
             FromLeader::Deliver { subscription, delivery } => {
                 let content = Content::Deliver(messages::Deliver {
                     subscription: subscription.0,
-                    token: Some(token_to_wire(&delivery.token)),
-                    published_at: delivery.published_at.get(),
-                    keys: delivery.keys.as_deref().map(keys_to_wire),
-                    crc32c: delivery.crc32c,
-                    forbids_prefetch: !delivery.allows_prefetch,
-                    is_last_attempt: delivery.is_last_attempt,
-                    attempts_max: delivery.attempts_max.map(|max| max.get().into()),
+                    ..delivery_to_wire(delivery)
                 });
                 return frame(self.header, content, std::iter::once(&delivery.body));
             }
@@ -73,18 +67,7 @@ impl FromLeader {
             },
             Content::Deliver(deliver) => Self::Deliver {
                 subscription: SubscriptionId(deliver.subscription),
-                delivery: Delivery {
-                    token: token_from_wire(deliver.token)?,
-                    published_at: LogTime::new(deliver.published_at),
-                    body: std::mem::take(bodies),
-                    keys: deliver.keys.map(keys_from_wire).map(Box::new),
-                    crc32c: deliver.crc32c,
-                    attempts_max: deliver
-                        .attempts_max
-                        .map(|max| Attempts::new(max.try_into().unwrap_or(u16::MAX))),
-                    allows_prefetch: !deliver.forbids_prefetch,
-                    is_last_attempt: deliver.is_last_attempt,
-                },
+                delivery: delivery_from_wire(deliver, std::mem::take(bodies))?,
             },
             Content::Emptied(messages::Subscription { subscription }) => Self::Emptied {
                 subscription: SubscriptionId(subscription),
@@ -99,6 +82,35 @@ impl FromLeader {
             _ => return Err(WireError::Value("direction")),
         })
     }
+}
+
+/// Without its subscription and its body.
+pub(super) fn delivery_to_wire(delivery: &Delivery) -> messages::Deliver {
+    messages::Deliver {
+        subscription: 0,
+        token: Some(token_to_wire(&delivery.token)),
+        published_at: delivery.published_at.get(),
+        keys: delivery.keys.as_deref().map(keys_to_wire),
+        crc32c: delivery.crc32c,
+        forbids_prefetch: !delivery.allows_prefetch,
+        is_last_attempt: delivery.is_last_attempt,
+        attempts_max: delivery.attempts_max.map(|max| max.get().into()),
+    }
+}
+
+pub(super) fn delivery_from_wire(deliver: messages::Deliver, body: Bytes) -> Result<Delivery, WireError> {
+    Ok(Delivery {
+        token: token_from_wire(deliver.token)?,
+        published_at: LogTime::new(deliver.published_at),
+        body,
+        keys: deliver.keys.map(keys_from_wire).map(Box::new),
+        crc32c: deliver.crc32c,
+        attempts_max: deliver
+            .attempts_max
+            .map(|max| Attempts::new(max.try_into().unwrap_or(u16::MAX))),
+        allows_prefetch: !deliver.forbids_prefetch,
+        is_last_attempt: deliver.is_last_attempt,
+    })
 }
 
 fn keys_to_wire(keys: &Keys) -> messages::DeliveredKeys {

@@ -21,6 +21,7 @@ pub mod hostile;
 mod messages;
 mod operation;
 mod parts;
+mod poll;
 mod stats;
 mod to_leader;
 

@@ -20,6 +20,7 @@ use super::messages::{self, Nothing};
 use super::parts::{
     channel_name, event_from_wire, event_to_wire, gap_from_wire, gap_to_wire, mark_to_wire, witness_to_wire,
 };
+use super::poll::{name_to_wire, poll_to_wire, polled_from_wire, polled_to_wire};
 use crate::administration::message_history::TraceRequest;
 use crate::administration::operation::{Answer, Consumption, Operation, OperationResult, Settling};
 use crate::administration::sifting::{SearchPlace, Sifted};
@@ -48,6 +49,8 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
                 reason: reason.clone(),
             })
         }
+        Operation::Poll(channel, name, poll) => Asked::Poll(Box::new(poll_to_wire(channel, *name, poll))),
+        Operation::Abandon(channel, name) => Asked::Abandon(name_to_wire(channel, *name)),
         Operation::Export(start) => Asked::Export(messages::PageStart {
             number: start.number,
             id: start.id.map(|id| id.0),
@@ -377,6 +380,9 @@ pub(super) fn trace_from_wire(trace: messages::Trace) -> Result<TraceRequest, Wi
 pub(super) fn result_to_wire(result: OperationResult) -> Reply {
     match result {
         Ok(Answer::Settled(items)) => Reply::Settled(settled_to_wire(&items)),
+        Ok(Answer::Polled(polled)) => Reply::Polled(messages::PolledMessages {
+            messages: polled.into_iter().map(polled_to_wire).collect(),
+        }),
         Ok(Answer::Sifted(sifted)) => Reply::Sifted(messages::Sifted {
             ids: sifted.ids.iter().map(|id| id.0).collect(),
             scanned: sifted.scanned,
@@ -431,6 +437,10 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
 pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireError> {
     Ok(match reply {
         Reply::Settled(settled) => Ok(Answer::Settled(settled_from_wire(&settled))),
+        Reply::Polled(polled) => {
+            let messages = polled.messages.into_iter().map(polled_from_wire);
+            Ok(Answer::Polled(messages.collect::<Result<_, _>>()?))
+        }
         Reply::Sifted(sifted) => Ok(Answer::Sifted(Sifted {
             ids: sifted.ids.into_iter().map(Id).collect(),
             scanned: sifted.scanned,

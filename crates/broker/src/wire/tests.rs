@@ -65,6 +65,41 @@ fn client() -> Arc<ClientDescription> {
     })
 }
 
+fn poll_name() -> crate::consuming::poll::PollName {
+    let [poll, request] = [7, 8].map(|id| nsquorum_topic::PollId::new(id).unwrap());
+    crate::consuming::poll::PollName { poll, request }
+}
+
+fn poll() -> crate::Poll {
+    let [wait, lease, lease_max] = [250, 60_000, 900_000].map(std::time::Duration::from_millis);
+    crate::Poll {
+        client: Arc::unwrap_or_clone(client()),
+        count: 3,
+        wait,
+        lease,
+        lease_max,
+        id: nsquorum_topic::PollId::new(7),
+        is_ahead: true,
+    }
+}
+
+fn polled() -> crate::Polled {
+    crate::Polled {
+        group: nsquorum_ids::GroupId::new(4),
+        id: Id(5),
+        delivery: crate::Delivery {
+            token: token(5),
+            published_at: nsquorum_topic::LogTime::new(6),
+            body: "body".into(),
+            keys: Some(Box::default()),
+            crc32c: 7,
+            attempts_max: Some(Attempts::new(2)),
+            allows_prefetch: true,
+            is_last_attempt: true,
+        },
+    }
+}
+
 fn subscriber(incarnation: Option<u64>) -> Subscriber {
     Subscriber {
         subscription: SUBSCRIPTION,
@@ -227,6 +262,8 @@ fn later_operations() -> [Operation; 7] {
             name("a"),
             Consumption::Unanswered(Vec::from_iter(nsquorum_topic::PollId::new(7))),
         ),
+        Operation::Poll(name("a"), poll_name(), Box::new(poll())),
+        Operation::Abandon(name("a"), poll_name()),
         Operation::Change(among, Default::default()),
         Operation::Change(set_up(), Default::default()),
         operation_text::parse("/channel/retry?topic=t&channel=c&id=0000000000000007").unwrap(),
@@ -464,6 +501,7 @@ fn every_from_leader() -> Vec<FromLeader> {
     }));
     let replies = [
         Reply::Operation(Ok(Answer::Barrier)),
+        Reply::Operation(Ok(Answer::Polled(vec![polled()]))),
         Reply::Operation(Ok(Answer::Settled(vec![
             crate::Settled::LOST,
             crate::Settled::DONE,

@@ -22,6 +22,7 @@ use super::parts::{
     newest_to_wire, options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire, witness_from_wire,
     witness_to_wire,
 };
+use super::poll::{abandon_from_wire, poll_from_wire};
 use super::{Asked, Claim, Framed, OverduePublish, PublishFrame, Question, Subscriber, ToLeader, WireError};
 use crate::administration::operation::{Consumption, Operation};
 use crate::consuming::subscription::SubscriptionId;
@@ -330,6 +331,8 @@ fn question_from_wire(question: messages::Question) -> Result<Question, WireErro
     let asked = match question.asked.ok_or(WireError::Missing("question"))? {
         question::Asked::Change(change) => Asked::Operation(change_from_wire(change)?),
         question::Asked::Settle(settle) => Asked::Operation(settle_from_wire(settle)?),
+        question::Asked::Poll(poll) => Asked::Operation(poll_from_wire(*poll)?),
+        question::Asked::Abandon(name) => Asked::Operation(abandon_from_wire(&name)?),
         question::Asked::NoteFailure(note) => Asked::Operation(Operation::Consume(
             channel_name(&note.channel)?,
             Consumption::NoteFailure(Id(note.id), note.reason),

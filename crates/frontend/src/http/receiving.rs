@@ -5,9 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use nsquorum_api::receiving::{
     AHEAD_HEADER, ChannelQuery, EACH_ITEM_HEADER, FailureQuery, ReceiveQuery, Received, ReceivedMessage, Settle,
+    WAIT_HEADER,
 };
 use nsquorum_api::{Error, ErrorCode, Timestamp};
-use nsquorum_broker::{Poll, PollAnswer, Polled};
+use nsquorum_broker::{Poll, PollAnswer, Polled, Results};
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, Reply, Request, abandoned};
 
@@ -20,6 +21,9 @@ use crate::config::Corruption;
 
 /// A hundred items, each with a stack trace as its reason.
 const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// A message that waits may have to be read from the disk, and to come from another node.
+const WAIT_MIN: Duration = Duration::from_millis(250);
 
 /// Checking and encoding more bytes of bodies takes about a millisecond.
 const LONG_ANSWER_BYTES: usize = 256 << 10;
@@ -75,17 +79,25 @@ impl HttpFrontend {
             .as_deref()
             .and_then(short_text)
             .unwrap_or(client.client_id);
+        let results = Results {
+            items: items.settlements(),
+            is_itemized: items.is_itemized,
+        };
+        let waits = results.items.is_empty() || has_flag(request, WAIT_HEADER);
         let poll = Poll {
             client,
             count: asked.count,
-            wait: asked.wait,
+            wait: if waits {
+                asked.wait.max(WAIT_MIN)
+            } else {
+                Duration::ZERO
+            },
             lease: asked.lease.unwrap_or(lease),
             lease_max,
             id: poll_id(request)?,
-            settlements: items.settlements(),
-            is_itemized: items.is_itemized,
             is_ahead: has_flag(request, AHEAD_HEADER),
         };
+        let is_durable = poll.id.is_some();
         let unanswered = unanswered_polls(request)?;
         let admitted = self.config.drain.admit();
         let ticket = admitted.map_err(|draining| ErrorCode::Unavailable.because(draining.to_string()))?;
@@ -97,13 +109,15 @@ impl HttpFrontend {
         let ended = async {
             tokio::select! { () = hangup => {}, () = revoked => {}, () = ticket.begun() => {} }
         };
-        let answer = self.broker.receive(&of.topic, &of.channel, poll, ended).await;
+        let answer = self.broker.receive(&of.topic, &of.channel, poll, results, ended).await;
         let answer = answer.map_err(advised)?;
         let bytes: usize = answer.messages.iter().map(|polled| polled.delivery.body.len()).sum();
-        run_long(bytes > LONG_ANSWER_BYTES, || self.received(&of, &items, answer))
+        run_long(bytes > LONG_ANSWER_BYTES, || {
+            self.received(&of, &items, answer, is_durable)
+        })
     }
 
-    fn received(&self, of: &ChannelQuery, items: &Items, answer: PollAnswer) -> Result<Reply, Error> {
+    fn received(&self, of: &ChannelQuery, items: &Items, answer: PollAnswer, is_durable: bool) -> Result<Reply, Error> {
         let receipts = Receipts {
             signing: self.signing()?,
             of,
@@ -137,7 +151,7 @@ impl HttpFrontend {
         let settled = items.answer(&answer.settled);
         Ok(json(&Received {
             messages,
-            durable: answer.is_durable,
+            durable: is_durable,
             prefetch,
             results: settled.results,
             cut: settled.cut,

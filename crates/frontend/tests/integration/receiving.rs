@@ -411,3 +411,28 @@ async fn what_a_producer_sends_behind_a_waiting_duplicate_is_stored_when_it_clos
     drop(producer);
     assert_eq!(next_body().await, "Yw==");
 }
+
+#[tokio::test]
+async fn a_request_with_items_waits_for_a_message_if_it_asks_and_its_items_do_not() {
+    let node = start().await;
+    post(&node, "/topic/configure?topic=t&order_key=given", "").await;
+    post(&node, "/channel/configure?topic=t&channel=c&order=on", "").await;
+    let finish = |answer: &Value| json!({"items": [{"receipt": answer["messages"][0]["receipt"], "action": "finish"}]});
+    post(&node, "/pub?topic=t&order_key=k", "a").await;
+    let first = post(&node, RECEIVE, "").await.1;
+    let items = finish(&first).to_string();
+    let waiting = with_headers(&node, "POST /receive?topic=t&channel=c", "X-NSQ-Wait: true\r\n", &items);
+    let publishing = async {
+        while within(node.broker.stats(Some(&topic()), None)).await[0].channels[0].in_flight_count > 0 {
+            tokio::task::yield_now().await;
+        }
+        post(&node, "/pub?topic=t&order_key=k", "b").await
+    };
+    let second: Value = serde_json::from_str(&tokio::join!(waiting, publishing).0.body).unwrap();
+    assert_eq!(
+        (&second["results"], &second["messages"][0]["body"]),
+        (&json!(["done"]), &json!("Yg=="))
+    );
+    let last = post(&node, "/receive?topic=t&channel=c", &finish(&second).to_string()).await;
+    assert_eq!(last.1["messages"], json!([]));
+}

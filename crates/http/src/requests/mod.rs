@@ -22,7 +22,7 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use hyper::header::HeaderName;
 use nsquorum_api::forward::WITNESS_HEADER;
-use nsquorum_api::receiving::{AHEAD_HEADER, EACH_ITEM_HEADER, POLL_HEADER, UNANSWERED_HEADER};
+use nsquorum_api::receiving::{AHEAD_HEADER, EACH_ITEM_HEADER, POLL_HEADER, UNANSWERED_HEADER, WAIT_HEADER};
 use nsquorum_api::{CLUSTER_GONE_HEADER, CLUSTER_HEADER, SEEKS_LEADER_HEADER, TRACE_HEADERS};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -38,7 +38,7 @@ pub(crate) const NSQ_MEDIA_TYPE: &str = "application/vnd.nsq";
 /// How the user agent of a Go program begins, unless the program sets one.
 pub(crate) const GO_USER_AGENT: &str = "Go-http-client";
 /// The headers that hyper or an endpoint looks at, beside those of proxies.
-const KEPT: [&str; 20] = [
+const KEPT: [&str; 21] = [
     AHEAD_HEADER,
     "authorization",
     CLUSTER_HEADER,
@@ -59,6 +59,7 @@ const KEPT: [&str; 20] = [
     TRACE_HEADERS[1].0,
     "transfer-encoding",
     UNANSWERED_HEADER,
+    WAIT_HEADER,
 ];
 /// Of different clusters under one host name.
 const SESSIONS_MAX: usize = 32;

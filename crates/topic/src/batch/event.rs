@@ -417,7 +417,13 @@ impl Event {
                 cause: RequeueCause::Later,
                 ..
             } => LEVEL_17,
-            Self::ForgetCalls { .. } | Self::DropUnclaimed { .. } | Self::DuplicatesDropped { .. } => LEVEL_18,
+            Self::ForgetCalls { .. }
+            | Self::DropUnclaimed { .. }
+            | Self::DuplicatesDropped { .. }
+            | Self::Leases {
+                change: LeaseChange::Offer(_),
+                ..
+            } => LEVEL_18,
             Self::ReleaseKey { force: true, .. } => LEVEL_13,
             Self::ReleaseKey { .. } => LEVEL_11,
             Self::SetUp(set_up) => {
@@ -468,6 +474,15 @@ impl Event {
             Self::Retain { .. } => LEVEL_3,
             Self::Request(_) => LEVEL_9,
             Self::Redrive { .. } | Self::Seek { .. } | Self::Release { .. } => LEVEL_8,
+        }
+    }
+
+    /// Whether it takes effect after its batch's messages. Other events do before them.
+    pub(crate) const fn follows_messages(&self) -> bool {
+        match self {
+            Self::ForChannel { .. } => true,
+            Self::Leases { change, .. } => matches!(change, LeaseChange::Offer(_)),
+            _ => false,
         }
     }
 

@@ -10,12 +10,16 @@ use crate::{ChannelIncarnation, Seq, SeqRange};
 const GRANT: u8 = 1;
 const END: u8 = 2;
 const LATE_FINISH: u8 = 3;
+const OFFER: u8 = 4;
 
 /// A change of a channel's [leases](Lease). Finishing or requeuing a message ends its lease too.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaseChange {
     /// Leases begin, or get longer. A message that is finished, dead or waits for a retry gets none.
     Grant(Vec<Lease>),
+    /// A grant that takes effect after its batch's messages, so it can name them. The leader ends each lease whose
+    /// message it does not deliver after all.
+    Offer(Vec<Lease>),
     /// A lease ends, and its delivery does not count as an attempt.
     End {
         /// The message.
@@ -31,7 +35,7 @@ pub enum LeaseChange {
 impl LeaseChange {
     pub(super) fn encoded_len(&self) -> usize {
         9 + match self {
-            Self::Grant(leases) => leases.iter().map(Lease::encoded_len).sum(),
+            Self::Grant(leases) | Self::Offer(leases) => leases.iter().map(Lease::encoded_len).sum(),
             Self::End { .. } => 24,
             Self::LateFinish(ranges) => ranges.len() * RANGE_BYTES,
         }
@@ -41,12 +45,8 @@ impl LeaseChange {
     pub(super) fn write(&self, channel: ChannelIncarnation, out: &mut Vec<u8>) {
         out.put_u64_le(channel.get());
         match self {
-            Self::Grant(leases) => {
-                out.put_u8(GRANT);
-                for lease in leases {
-                    lease.encode(out);
-                }
-            }
+            Self::Grant(leases) => write_leases(GRANT, leases, out),
+            Self::Offer(leases) => write_leases(OFFER, leases, out),
             Self::End { seq, delivery } => {
                 out.put_u8(END);
                 out.put_u64_le(seq.get());
@@ -62,13 +62,8 @@ impl LeaseChange {
     pub(super) fn read(content: &mut Reader<'_>) -> Result<Self, FormatError> {
         let what = "change of a lease";
         match content.u8(what)? {
-            GRANT => {
-                let mut leases = Vec::new();
-                while content.remaining() > 0 {
-                    leases.push(Lease::decode(content)?);
-                }
-                Ok(Self::Grant(leases))
-            }
+            GRANT => Ok(Self::Grant(read_leases(content)?)),
+            OFFER => Ok(Self::Offer(read_leases(content)?)),
             END => Ok(Self::End {
                 seq: Seq::new(content.u64(what)?),
                 delivery: DeliveryId::decode(content)?,
@@ -77,4 +72,19 @@ impl LeaseChange {
             _ => Err(FormatError::Value { what }),
         }
     }
+}
+
+fn write_leases(kind: u8, leases: &[Lease], out: &mut Vec<u8>) {
+    out.put_u8(kind);
+    for lease in leases {
+        lease.encode(out);
+    }
+}
+
+fn read_leases(content: &mut Reader<'_>) -> Result<Vec<Lease>, FormatError> {
+    let mut leases = Vec::new();
+    while content.remaining() > 0 {
+        leases.push(Lease::decode(content)?);
+    }
+    Ok(leases)
 }

@@ -20,8 +20,8 @@ use crate::{
 impl TopicState {
     /// Applies a batch entry.
     ///
-    /// An accepted batch takes effect whole: its events in order, then its messages, then [`Event::ForChannel`]. A void
-    /// one changes nothing but the count of void batches.
+    /// An accepted batch takes effect whole: its events in order, then its messages, then [`Event::ForChannel`] and
+    /// [`LeaseChange::Offer`]. A void one changes nothing but the count of void batches.
     ///
     /// # Errors
     /// If entries are applied out of order, or the batch is of a later feature level. Nothing has changed then.
@@ -184,7 +184,7 @@ impl TopicState {
                 {
                     self.requests.record(mark, self.clock.time, impact);
                 }
-                if let Event::ForChannel { .. } = event {
+                if event.follows_messages() {
                     after_messages.push(event);
                     continue;
                 }

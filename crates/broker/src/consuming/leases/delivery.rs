@@ -20,7 +20,7 @@ pub struct DeliveryToken {
 }
 
 /// A message on its way to a consumer.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
     /// Names this delivery.
     pub token: DeliveryToken,

@@ -58,7 +58,9 @@ impl Consumers {
     pub(in crate::topic_leader) fn hand_over(&mut self, channels: Channels, clients: &mut ClientState) {
         for (channel, mut served) in channels.into_iter() {
             served.forget_logged_leases();
-            let local = served.in_flight.iter().filter(|(_, held)| held.consumer.node.is_none());
+            // A parked poll ends here, and nobody has seen what it holds.
+            let is_local = |id: ConsumerId| id.node.is_none() && !id.subscription.is_parked();
+            let local = served.in_flight.iter().filter(|(_, held)| is_local(held.consumer));
             clients
                 .held
                 .extend(local.map(|(seq, held)| (held.consumer.subscription, held.token(channel, *seq))));

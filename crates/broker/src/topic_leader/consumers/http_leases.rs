@@ -120,18 +120,9 @@ impl Consumers {
         now: Monotonic,
     ) -> Result<Vec<Settled>, Error> {
         let channel = shared.topic.state.channel(id).ok_or_else(no_channel)?;
-        if !channel.rules().http_receive {
-            let why = if channel.takes_settings() {
-                "has the setting http_receive=off"
-            } else {
-                "is ephemeral or shows dead letters, so only NSQ's clients can read it"
-            };
-            return Err(ErrorCode::HttpReceiveOff.because(format!("{} {why}", channel.name())));
-        }
+        check_http_receive(channel)?;
         if repeats_poll(settling, id, dispatcher) {
-            return Err(unavailable(
-                "a poll with this id has got messages already, so a proxy may have repeated it",
-            ));
+            return Err(repeated_poll());
         }
         let has_room = has_room_for_requeue(&shared.topic.state, shared.context);
         let shortfalls = Vec::from_iter(settling.items.iter().map(|item| shortfall_of(item, channel, has_room)));
@@ -170,8 +161,24 @@ impl Consumers {
     }
 }
 
-/// Whether the poll's id holds messages from another request. An empty answer would strand those. After a refusal the
+pub(super) fn check_http_receive(channel: &Channel) -> Result<(), Error> {
+    if channel.rules().http_receive {
+        return Ok(());
+    }
+    let why = if channel.takes_settings() {
+        "has the setting http_receive=off"
+    } else {
+        "is ephemeral or shows dead letters, so only NSQ's clients can read it"
+    };
+    Err(ErrorCode::HttpReceiveOff.because(format!("{} {why}", channel.name())))
+}
+
+/// For a poll whose id holds messages from another request. An empty answer would strand those. After a refusal the
 /// worker reports the poll as unanswered, which returns them.
+pub(super) fn repeated_poll() -> Error {
+    unavailable("a poll with this id has got messages already, so a proxy may have repeated it")
+}
+
 fn repeats_poll(settling: &Settling, id: ChannelIncarnation, dispatcher: &Dispatcher) -> bool {
     let Some((poll, served)) = settling.poll.zip(dispatcher.channels().get(id)) else {
         return false;
@@ -239,6 +246,7 @@ fn take_step(
         LeaseStep::Begin { lease, lease_max, poll } => {
             let terms = LeaseTerms {
                 poll,
+                request: None,
                 length: lease,
                 length_max: lease_max,
                 latest_end: shared.topic.clock(now + lease_max),

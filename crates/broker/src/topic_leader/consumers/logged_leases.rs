@@ -70,7 +70,7 @@ const fn asked_length(item: &Settlement) -> Option<Duration> {
     }
 }
 
-fn lease_of<'a>(token: &DeliveryToken, channel: &'a Channel) -> Option<&'a Lease> {
+pub(super) fn lease_of<'a>(token: &DeliveryToken, channel: &'a Channel) -> Option<&'a Lease> {
     channel.lease(token.seq).filter(|lease| lease.delivery == token.id())
 }
 

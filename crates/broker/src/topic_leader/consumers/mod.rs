@@ -4,6 +4,7 @@
 //! - [`subscriptions`]: a consumer comes and goes.
 //! - [`lease_events`](mod@lease_events): a FIN, a requeue or a timeout. [`finishing`] says when a FIN counts.
 //! - [`http_leases`]: the same for consumers over HTTP, whose requests wait in [`http_requests`].
+//! - [`parked_polls`]: their wishes for messages, whose leases begin in [`poll_leases`].
 //! - [`logged_leases`]: those of their leases that outlast a leader. [`stalls`] delays their expiry.
 //! - [`claims`]: what consumers hold when a leadership begins or ends, or a link is back.
 //! - [`ephemeral`]: when ephemeral topics and channels end, and which messages they drop.
@@ -15,6 +16,8 @@ mod http_leases;
 mod http_requests;
 mod lease_events;
 mod logged_leases;
+mod parked_polls;
+mod poll_leases;
 mod stalls;
 mod subscriptions;
 mod unanswered_polls;
@@ -30,6 +33,8 @@ pub(super) use self::claims::{deliver_if_all_have_claimed, give_up_late_claims};
 pub(super) use self::ephemeral::{drop_overflow_of_ephemeral_channels, end_unused_ephemeral_topic};
 use self::http_requests::{Arrived, HttpRequests};
 pub(super) use self::lease_events::{acknowledge_events, lease_events};
+use self::parked_polls::ParkedPolls;
+pub(super) use self::parked_polls::PollRequest;
 use self::stalls::Stalls;
 use self::unanswered_polls::UnansweredPolls;
 use super::delivery::{Dispatcher, Schedule};
@@ -58,6 +63,7 @@ struct Orphans {
 #[derive(Debug, Default)]
 pub(super) struct Consumers {
     http_requests: HttpRequests,
+    polls: ParkedPolls,
     /// When the next lease over HTTP of each channel may run out.
     http_deadlines: Schedule<Monotonic>,
     stalls: Stalls,
@@ -96,6 +102,6 @@ impl Consumers {
             .http_deadlines
             .first()
             .map(|deadline| self.stalls.wake_at(deadline));
-        orphans.chain(over_http).min()
+        orphans.chain(over_http).chain(self.polls.wake_at()).min()
     }
 }

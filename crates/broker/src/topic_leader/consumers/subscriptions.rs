@@ -147,6 +147,7 @@ impl Consumers {
                     tell_ended(deleted.consumers.iter().map(|(id, _)| id), shared.outputs);
                 }
                 self.orphans.retain(|orphans| orphans.channel != *channel);
+                self.polls.wake_all_of(*channel);
                 end_lone_lookers(shared);
             }
             Effect::ChannelEmptied { channel, .. } => self.tell_emptied(*channel, dispatcher, shared.outputs),
@@ -171,6 +172,7 @@ impl Consumers {
                 // If the consumer is gone, its disconnect will say so; ignore the error.
                 Recipient::Connection(deliveries) => drop(deliveries.send(SubscriptionEvent::Emptied)),
                 Recipient::Node(node) => outputs.send(*node, FromLeader::Emptied { subscription }),
+                Recipient::Parked { .. } => {}
             }
         }
         for orphans in self.orphans.iter_mut().filter(|orphans| orphans.channel == channel) {

@@ -5,20 +5,19 @@ use std::time::Duration;
 
 use nsquorum_environment::{Monotonic, WallTime};
 use nsquorum_ids::NodeId;
-use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, Event, Keys, MessageView, RequeueCause, Seq, TopicState};
+use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, Event, RequeueCause, Seq};
 
 use super::Dispatcher;
+use super::handing_out::{choose_taker, hand_out};
 use super::published_deferrals::PublishedDeferrals;
-use super::served_channel::{Consumer, ConsumerId, InFlight, Next, Recipient, Room, ServedChannel};
-use crate::consuming::leases::{Delivery, DeliveryToken};
-use crate::consuming::subscription::SubscriptionEvent;
+use super::served_channel::{Consumer, ConsumerId, Next, Room, ServedChannel};
+use crate::consuming::leases::DeliveryToken;
 use crate::topic_leader::outputs::LeadershipEnd;
 use crate::topic_leader::reads::{
     Batches, FetchRequest, FetchResult, Fetcher, QueueId, ReadFailure, ReadRequest, ReaderJob, ReaderKind,
 };
 use crate::topic_leader::served_topic::ServedTopic;
 use crate::topic_leader::shared::Shared;
-use crate::wire::FromLeader;
 
 /// How often a channel retries while the in-flight budget is used up. Other topics free it without notice.
 const BUDGET_RECHECK: Duration = Duration::from_millis(250);
@@ -55,6 +54,13 @@ impl Dispatcher {
             served.consumers.set_ready(id, count);
         }
         self.dispatch(channel, shared);
+    }
+
+    /// A parked poll takes no further turn. It still gets what is offered to it.
+    pub(in crate::topic_leader) fn close_poll(&mut self, id: ConsumerId) {
+        if let Some(served) = self.channels.of(id).and_then(|channel| self.channels.get_mut(channel)) {
+            served.consumers.set_ready(id, 0);
+        }
     }
 
     /// Deliveries of so many bytes do not wait for the consumer any more.
@@ -128,7 +134,7 @@ impl Dispatcher {
         let mut stop = Next::Nothing;
         let mut alone = served.isolate(found, topic.stepped_at);
         while (served.in_flight.len() as u64) < allowed
-            && (alone.is_some() || served.consumers.have_room())
+            && (alone.is_some() || served.has_taker())
             && rules.rate.is_none_or(|rate| served.pace.allows(rate, clock))
         {
             let next = match alone {
@@ -154,17 +160,18 @@ impl Dispatcher {
                 served.queue.keep_for_lone_attempt(seq, attempts);
                 alone = served.isolate(found, topic.stepped_at);
             } else {
-                self.delivery_count += 1;
+                let Some(taker) = choose_taker(served, seq, alone.take(), &mut self.delivery_count) else {
+                    served.queue.give_back(seq, attempts);
+                    break;
+                };
                 let token = DeliveryToken {
                     channel,
                     seq,
                     attempts: attempts.next(),
                     term: topic.term,
-                    delivery: self.delivery_count,
+                    delivery: taker.delivery,
                 };
-                if let Some((to, frame)) = hand_out(served, found, alone.take(), token, message, &topic.state) {
-                    shared.outputs.send(to, frame);
-                }
+                hand_out(served, found, taker, token, message, &mut self.for_polls, shared);
             }
         }
         served.report_in_flight(&context.in_flight_budget);
@@ -318,78 +325,4 @@ fn read_failed(
         .queue
         .leave_out(kind, failure.wanted, &topic.state, &topic.window);
     shared.unreadable(&failure.error)
-}
-
-/// Gives a message to the consumer whose turn it is, or to `alone`. Returns the frame for a consumer at another node.
-fn hand_out(
-    served: &mut ServedChannel,
-    channel: &Channel,
-    alone: Option<ConsumerId>,
-    token: DeliveryToken,
-    message: MessageView,
-    state: &TopicState,
-) -> Option<(NodeId, FromLeader)> {
-    let consumer = match alone {
-        Some(id) => served.consumers.out_of_turn(id),
-        None => served.consumers.next(),
-    };
-    let (consumer, rules) = (consumer.expect("a consumer has room"), channel.rules());
-    let mut held = InFlight::delivered(consumer.id, &token, message.published_at, message.defer_ms);
-    held.is_for_poll = consumer.is_poll();
-    held.machine = consumer.machine();
-    let mut keys = None;
-    if consumer.is_poll() {
-        keys = Some(Box::new(Keys {
-            order: state.order_key_of(&message),
-            ..message.keys
-        }));
-    }
-    let gains_by_prefetch = if consumer.is_poll() {
-        // A worker's crash costs what it has fetched ahead an attempt, which must not be able to bury that.
-        rules.max_attempts.is_none_or(|limit| limit.get() > 1) && !rules.shares_last_attempt
-    } else {
-        consumer.id.node.is_some()
-    };
-    let delivery = Delivery {
-        keys,
-        token,
-        published_at: message.published_at,
-        body: message.body,
-        crc32c: message.crc32c,
-        attempts_max: shown_attempts_max(channel),
-        is_last_attempt: rules.max_attempts.is_some_and(|limit| token.attempts >= limit),
-        allows_prefetch: gains_by_prefetch && rules.rate.is_none() && rules.max_in_flight.is_none(),
-    };
-    let (weight_bytes, subscription) = (delivery.weight_bytes(), consumer.id.subscription);
-    let frame = match consumer.recipient() {
-        Recipient::Node(node) => Some((*node, FromLeader::Deliver { subscription, delivery })),
-        Recipient::Connection(deliveries) => {
-            if deliveries.send(SubscriptionEvent::Deliver(delivery)).is_err() {
-                served.queue.give_back(token.seq, held.attempts_before());
-                consumer.disconnect();
-                return None;
-            }
-            None
-        }
-    };
-    consumer.delivered(weight_bytes);
-    served.in_flight.insert(token.seq, held);
-    if let Some(rate) = rules.rate {
-        served.pace.take(rate);
-    }
-    if alone.is_some() {
-        served.is_trying_alone = true;
-        metrics::counter!("nsquorum_lone_attempts_total").increment(1);
-    }
-    frame
-}
-
-/// See [`Delivery::attempts_max`].
-fn shown_attempts_max(channel: &Channel) -> Option<Attempts> {
-    let rules = channel.rules();
-    if channel.as_view().is_some() {
-        return Some(Attempts::new(1));
-    }
-    // A client can tell a repetition, and no client with a limit above 1 gives up.
-    (rules.is_ordered || rules.max_attempts.is_some()).then_some(Attempts::new(2))
 }

@@ -4,6 +4,7 @@
 //! - [`channels`] has a [`served_channel`] for each channel: its queue says which message is the next, and its
 //!   `channel_consumers` which consumer gets it.
 //! - [`dispatch`] hands messages out within the limits, and starts the reads that a queue needs.
+//! - [`handing_out`] makes one delivery, and [`offers`] foresees those of a batch to parked polls.
 //! - [`effects`] lets the queues follow an applied batch.
 //! - [`published_deferrals`] knows which messages are not due, and [`schedule`] which channels have work.
 //! - [`channel_limits`] says whether there is room for another channel.
@@ -12,6 +13,8 @@ mod channel_limits;
 mod channels;
 mod dispatch;
 mod effects;
+mod handing_out;
+mod offers;
 pub(super) mod published_deferrals;
 mod schedule;
 mod served_channel;
@@ -30,6 +33,7 @@ pub(super) use self::served_channel::{Consumer, ConsumerId, InFlight, LeaseTerms
 use super::pipeline::Pipeline;
 use super::served_topic::ServedTopic;
 use super::shared::Shared;
+use crate::consuming::leases::Delivery;
 
 /// Messages that are released in one step: published ones, and those of each channel that came back.
 const DUE_PER_STEP: usize = 65_536;
@@ -50,6 +54,8 @@ pub(super) struct Dispatcher {
     awaited: Option<AwaitedClaims>,
     /// Numbers the deliveries of this leadership.
     delivery_count: u64,
+    /// Deliveries to parked polls, which take them in the next step.
+    for_polls: Vec<(ConsumerId, Delivery)>,
     /// Channels that deliver in the next step, such as those with a rate or at their burst bound.
     postponed: BTreeSet<ChannelIncarnation>,
     /// More messages are due than one step releases.
@@ -73,6 +79,7 @@ impl Dispatcher {
             deferrals: PublishedDeferrals::new(state, state.time()),
             awaited: None,
             delivery_count: 0,
+            for_polls: Vec::new(),
             postponed: BTreeSet::new(),
             has_more_due: false,
             is_short_of_room: false,
@@ -96,6 +103,10 @@ impl Dispatcher {
 
     pub(super) const fn deferrals(&self) -> &PublishedDeferrals {
         &self.deferrals
+    }
+
+    pub(super) fn take_deliveries_to_polls(&mut self) -> Vec<(ConsumerId, Delivery)> {
+        std::mem::take(&mut self.for_polls)
     }
 
     /// Whether some consumer holds this message of the channel that the consumer `id` is attached to.
@@ -219,7 +230,7 @@ impl Dispatcher {
 
     /// Whether [`step`](Self::step) has more to do at once.
     pub(super) fn has_more(&self) -> bool {
-        self.has_more_due || !self.postponed.is_empty()
+        self.has_more_due || !self.postponed.is_empty() || !self.for_polls.is_empty()
     }
 
     pub(super) fn wake_at(&self, topic: &ServedTopic) -> Option<Monotonic> {

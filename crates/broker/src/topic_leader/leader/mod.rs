@@ -28,7 +28,7 @@ use super::publish::{Publishing, propose_first_set_up};
 use super::reads::{Fetcher, ReadResult, ReaderDone};
 use super::retention::Retention;
 use super::served_topic::ServedTopic;
-use super::shared::Common;
+use super::shared::{Common, Shared};
 use crate::consuming::leases::LeaseOutcome;
 use crate::topic_shared::topic_context::TopicContext;
 use crate::topic_shared::topic_input::{ClientRequest, ClientState};
@@ -295,6 +295,7 @@ impl TopicLeader {
         // A backup's hold on FINs: after the inputs, and before both changes and proposals.
         shared.pipeline.hold(shared.context.hold.is_set(now));
         self.operations.step(dispatcher, shared, now);
+        self.consumers.step_polls(dispatcher, shared, now);
         shared.outputs.send_replies(&shared.context.nodes);
         self.outbox.step(shared, now);
         self.publishing.shed_overdue(shared, now);
@@ -304,7 +305,10 @@ impl TopicLeader {
         if !self.publishing.is_asking_for_channels() {
             self.publishing.refuse_if_disk_is_full(shared);
             dispatcher.hurry_blocking_finishes(shared.pipeline);
-            shared.propose(now);
+            let Shared { topic, context, .. } = *shared;
+            shared.propose(now, |proposal| {
+                self.consumers.leases_for(proposal, dispatcher, topic, context)
+            });
             // After the proposals, because an overloaded topic looks up no keys while a batch waits.
             self.publishing.begin_lookup(shared);
         }

@@ -7,7 +7,7 @@ use super::TopicLeader;
 use crate::administration::operation::Operation;
 use crate::statistics::figures::TopicFigures;
 use crate::statistics::stats::TopicStats;
-use crate::topic_leader::consumers::{Attaching, acknowledge_events, lease_events};
+use crate::topic_leader::consumers::{Attaching, PollRequest, acknowledge_events, lease_events};
 use crate::topic_leader::delivery::ConsumerId;
 use crate::topic_leader::outputs::Asker;
 use crate::topic_leader::pipeline::EventsMark;
@@ -115,13 +115,23 @@ impl TopicLeader {
     }
 
     fn operate(&mut self, operation: Operation, asker: Asker, now: Monotonic) {
-        if let Operation::Consume(channel, said) = operation {
-            return self
-                .consumers
-                .add_http_request(channel, said, asker, &mut self.common.outputs);
+        let dispatcher = &mut self.dispatcher;
+        let shared = &mut self.common.lend();
+        match operation {
+            Operation::Consume(channel, said) => self.consumers.add_http_request(channel, said, asker, shared.outputs),
+            Operation::Poll(channel, name, poll) => {
+                let request = PollRequest { asker, channel, name };
+                self.consumers.add_poll(request, *poll, dispatcher, shared, now);
+            }
+            Operation::Abandon(channel, name) => {
+                let request = PollRequest { asker, channel, name };
+                self.consumers.abandon_poll(request, dispatcher, shared, now);
+            }
+            operation => {
+                self.operations.add(operation, asker, shared, now);
+                self.step_operations(now);
+            }
         }
-        self.operations.add(operation, asker, &mut self.common.lend(), now);
-        self.step_operations(now);
     }
 
     /// `wall` is what the nodes' clocks show `now`.

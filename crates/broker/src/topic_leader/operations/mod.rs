@@ -145,7 +145,9 @@ impl Operations {
         };
         let work = match operation {
             Operation::Barrier => return shared.outputs.answer(asker, Ok(Answer::Barrier)),
-            Operation::Consume(..) => unreachable!("consumers do not wait behind administrators"),
+            Operation::Consume(..) | Operation::Poll(..) | Operation::Abandon(..) => {
+                unreachable!("consumers do not wait behind administrators")
+            }
             Operation::Read(read) => Work::Read(read),
             Operation::Groups(grouping) => Work::Groups(grouping),
             Operation::Trace(request) => Work::History { request, read: None },

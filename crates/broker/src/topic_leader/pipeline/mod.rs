@@ -5,9 +5,11 @@
 //! - [`finishes`] holds `FIN`s back for a moment, so that many share one batch.
 //! - [`throttle`] keeps the batches of an overloaded topic small.
 //! - [`batch_content`] remembers whom to answer when a batch is applied.
+//! - [`proposal`] shows what a batch is going to do.
 
 mod batch_content;
 mod finishes;
+mod proposal;
 mod proposals;
 mod throttle;
 
@@ -15,6 +17,7 @@ pub(super) use self::batch_content::{CommandResult, EventsMark, Mark, Stored, Ve
 #[cfg(test)]
 pub(super) use self::finishes::{BUSY_FINISHES_MAX, DRAIN_FINISHES_MIN, DRAIN_LINGER};
 pub(super) use self::finishes::{FINISH_LINGER, FinishKind};
+pub(super) use self::proposal::Proposal;
 pub(super) use self::proposals::{Done, Pipeline};
 #[cfg(test)]
 pub(super) use self::proposals::{OFF_BEAT_MESSAGES, REFUSAL_PAUSE, Ready};

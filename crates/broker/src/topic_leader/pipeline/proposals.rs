@@ -29,6 +29,7 @@ use super::batch_content::{
     BatchContent, CommandResult, Mark, Request, Stored, Verdict, bytes_in, deferred_in, number_of,
 };
 use super::finishes::{FinishKind, FinishesByChannel, WaitingFinishes, of_channel};
+use super::proposal::Proposal;
 use super::throttle::Throttle;
 use crate::administration::refusals::{no_topic, unavailable};
 use crate::consuming::leases::LeaseEvent;
@@ -184,6 +185,22 @@ impl Pipeline {
         let (sender, confirmed) = oneshot::channel();
         self.requests.push_back(Request::Confirmation(sender));
         confirmed
+    }
+
+    /// Sees to it that another batch is proposed soon, even an empty one.
+    pub(in crate::topic_leader) fn want_batch(&mut self) {
+        if self.requests.is_empty() {
+            drop(self.confirm());
+        }
+    }
+
+    /// The batch that [`next`](Self::next) has given last, while it is under way.
+    pub(in crate::topic_leader) fn last_proposal(&self) -> Option<Proposal<'_>> {
+        self.under_way.back().map(|proposed| Proposal {
+            ticket: proposed.ticket,
+            first_seq: proposed.first_seq,
+            content: &proposed.content,
+        })
     }
 
     /// Resolves when the event is applied. It passes the publishes that await their verdicts, and waits for no FIN.

@@ -11,7 +11,7 @@ impl Queue {
             return;
         }
         match change {
-            LeaseChange::Grant(leases) => self.grant(id, leases, step),
+            LeaseChange::Grant(leases) | LeaseChange::Offer(leases) => self.grant(id, leases, step),
             LeaseChange::End { seq, delivery } => {
                 if channel.lease(seq).is_some_and(|lease| lease.delivery == delivery) {
                     self.end_lease(id, seq, step);

@@ -133,3 +133,20 @@ fn an_earlier_level_has_no_leases() {
     };
     assert_eq!(topic.apply(batch(&[grant], 0)).contradictions, 1);
 }
+
+#[test]
+fn only_an_offer_leases_a_message_of_its_own_batch_and_only_from_level_18_on() {
+    let of_third = || vec![lease(3, 5)];
+    for (level, change, leased) in [
+        (18, LeaseChange::Offer(of_third()), vec![3]),
+        (18, LeaseChange::Grant(of_third()), vec![]),
+        (17, LeaseChange::Offer(of_third()), vec![]),
+    ] {
+        let mut topic = Topic::with("keep=1h");
+        topic.level = FeatureLevel::new(level);
+        topic.publish(2);
+        let channel = topic.id("billing");
+        topic.apply(batch(&[Event::Leases { channel, change }], 1));
+        assert_eq!(topic.leased(), leased);
+    }
+}

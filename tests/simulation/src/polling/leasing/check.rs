@@ -2,12 +2,12 @@
 //!
 //! A leader has acted between a request and its answer, so every check goes by the safe one of those times.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_broker::{Delivery, DeliveryToken, LeaseOutcome, LeaseStep, Settled};
-use nsquorum_topic::{Channel, Lease};
+use nsquorum_topic::{Channel, DeliveryId, Lease};
 
 use super::names::channel;
 use crate::records::replicated::{ReplicatedLog, Step};
@@ -92,6 +92,7 @@ impl Record {
         if log.state().has_leases() {
             return Err("a lease has outlasted its message".to_owned());
         }
+        let with_message = self.check_logged(log)?;
         let inherited = self.check_elections(log)?;
         let put_back = check_put_backs(log)?;
         let has_late_finish = |step: &&Step| {
@@ -99,7 +100,8 @@ impl Record {
             channel.is_some_and(|channel| channel.leases().any(|lease| channel.has_late_finish(lease.seq)))
         };
         Ok(format!(
-            "{} promised, {inherited} inherited, {} states with late finishes, {} reported, {put_back} put back",
+            "{} promised, {with_message} leased with their messages, {inherited} inherited, {} states with late \
+             finishes, {} reported, {put_back} put back",
             self.held.len(),
             log.steps.iter().filter(has_late_finish).count(),
             self.reported,
@@ -122,6 +124,27 @@ impl Record {
             return Err(format!("a lease was lost before its end: {held:?}"));
         }
         Ok(())
+    }
+
+    /// The log has the lease of each delivery. Returns how many of those are in the entries of their messages.
+    fn check_logged(&self, log: &ReplicatedLog) -> Result<usize, String> {
+        let mut is_with_message = BTreeMap::new();
+        for [before, after] in log.steps.array_windows() {
+            for lease in billing(after).into_iter().flat_map(Channel::leases) {
+                let is_new_message = lease.seq >= before.state.next_seq();
+                is_with_message.entry(lease.delivery).or_insert(is_new_message);
+            }
+        }
+        let mut count = 0;
+        for held in &self.held {
+            let delivery = DeliveryId {
+                term: held.token.term,
+                number: held.token.delivery | DeliveryToken::LEASED,
+            };
+            let found = is_with_message.get(&delivery);
+            count += usize::from(*found.ok_or_else(|| format!("the log lacks the lease of {held:?}"))?);
+        }
+        Ok(count)
     }
 
     /// An inherited lease that no worker has got costs no attempt. Returns how many leases were inherited.

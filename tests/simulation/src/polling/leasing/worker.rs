@@ -6,7 +6,9 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Duration;
 
 use nsquorum_api::{Error, ErrorCode};
-use nsquorum_broker::{Broker, ClientDescription, LeaseOutcome, LeaseStep, Poll, PollAnswer, Polled, Settlement};
+use nsquorum_broker::{
+    Broker, ClientDescription, LeaseOutcome, LeaseStep, Poll, PollAnswer, Polled, Results, Settlement,
+};
 use nsquorum_topic::PollId;
 
 use super::check::{Held, LEASE, LEASE_MAX, LONG_LEASE, Record};
@@ -37,6 +39,8 @@ struct Question {
     poll: Option<Poll>,
     items: Vec<Settlement>,
     unanswered: Vec<PollId>,
+    /// The node then ends the poll, as when it begins to stop.
+    ends_after: Duration,
 }
 
 /// A request that the worker waits for.
@@ -62,8 +66,6 @@ pub(super) struct Worker {
     jobs: Vec<Job>,
     requests: Vec<Request>,
     unanswered: Vec<PollId>,
-    /// Whether the last answer to a poll has said that its leases are in the log.
-    is_durable: bool,
     next_at: Duration,
 }
 
@@ -71,14 +73,18 @@ impl Question {
     async fn ask(self, broker: Broker, delay: Duration) -> Result<PollAnswer, Error> {
         tokio::time::sleep(delay).await;
         broker.return_unanswered(&topic(), &channel(), self.unanswered).await?;
-        let Some(mut poll) = self.poll else {
+        let Some(poll) = self.poll else {
             return Ok(PollAnswer {
                 settled: broker.settle(&topic(), &channel(), self.items, true).await?,
                 ..PollAnswer::default()
             });
         };
-        poll.settlements = self.items;
-        broker.receive(&topic(), &channel(), poll, std::future::pending()).await
+        let results = Results {
+            items: self.items,
+            is_itemized: true,
+        };
+        let ends = tokio::time::sleep(self.ends_after);
+        broker.receive(&topic(), &channel(), poll, results, ends).await
     }
 }
 
@@ -90,7 +96,6 @@ impl Worker {
             jobs: Vec::new(),
             requests: Vec::new(),
             unanswered: Vec::new(),
-            is_durable: false,
             next_at: Duration::ZERO,
         }
     }
@@ -149,7 +154,7 @@ impl Worker {
         let count = if items.is_empty() {
             let awaited: usize = self.requests.iter().map(|request| request.count).sum();
             PLACES.saturating_sub(self.jobs.len() + awaited)
-        } else if self.is_durable && items.iter().all(finishes) {
+        } else if self.names_polls() && items.iter().all(finishes) {
             items.len()
         } else {
             0
@@ -160,6 +165,11 @@ impl Worker {
         let question = Question {
             poll: (count > 0).then(|| self.poll(count)),
             items: settlements,
+            ends_after: if !is_careful && self.dice.percent(10) {
+                self.dice.millis(0, 100)
+            } else {
+                Duration::from_secs(60)
+            },
             unanswered: self.unanswered.clone(),
         };
         let poll = question.poll.as_ref().and_then(|poll| poll.id);
@@ -182,24 +192,29 @@ impl Worker {
         });
     }
 
+    const fn names_polls(&self) -> bool {
+        self.number.is_multiple_of(2)
+    }
+
     fn poll(&self, count: usize) -> Poll {
-        let names_polls = self.number.is_multiple_of(2);
         Poll {
             client: ClientDescription {
                 client_id: format!("worker-{}", self.number),
                 ..ClientDescription::default()
             },
             count: count as u32,
-            wait: self.dice.millis(0, 500),
+            wait: if self.dice.percent(20) {
+                Duration::ZERO
+            } else {
+                self.dice.millis(0, 500)
+            },
             lease: LEASE,
             lease_max: LEASE_MAX,
-            id: if names_polls {
+            id: if self.names_polls() {
                 PollId::new(self.dice.next())
             } else {
                 None
             },
-            settlements: Vec::new(),
-            is_itemized: true,
             is_ahead: false,
         }
     }
@@ -214,9 +229,6 @@ impl Worker {
     ) {
         self.unanswered.retain(|poll| !request.unanswered.contains(poll));
         record.reported += request.unanswered.len();
-        if request.count > 0 {
-            self.is_durable = answer.is_durable;
-        }
         for (item, settled) in request.items.iter().zip(answer.settled) {
             let held = &mut record.held[item.place];
             trace::line(format_args!(

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nsquorum_api::{Change, ChangeOptions, ErrorCode, Selection, TopicChange};
 use nsquorum_broker::{
-    Broker, ClientDescription, LeaseOutcome, LeaseStep, Poll, Polled, PublishError, Settled, Settlement,
+    Broker, ClientDescription, LeaseOutcome, LeaseStep, Poll, Polled, PublishError, Results, Settled, Settlement,
 };
 use nsquorum_consensus::Cluster;
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -141,18 +141,16 @@ impl Paying {
             } else {
                 *self.dice.pick(&[1, 3, 10])
             },
-            wait: self.dice.millis(0, 500),
+            wait: self.dice.millis(250, 500),
             lease: LEASE,
             lease_max: LEASE,
             id: None,
-            settlements: Vec::new(),
-            is_itemized: false,
             is_ahead: false,
         };
         world.ask(node, |broker: Broker| async move {
             let answer = match items.is_empty() {
                 true => broker
-                    .receive(&topic, &channel, poll, std::future::pending())
+                    .receive(&topic, &channel, poll, Results::default(), std::future::pending())
                     .await
                     .map(|answer| Answer::Received(answer.messages)),
                 false => broker.settle(&topic, &channel, items, false).await.map(Answer::Settled),

@@ -54,6 +54,11 @@ pub(in crate::topic_leader) enum Recipient {
     Connection(mpsc::UnboundedSender<SubscriptionEvent>),
     /// To another node, which passes them on.
     Node(NodeId),
+    /// To a poll that waits at this leader.
+    Parked {
+        /// Whether its leases go into the log.
+        takes_offers: bool,
+    },
 }
 
 #[derive(Debug)]
@@ -296,6 +301,15 @@ impl ChannelConsumers {
     /// How many messages a consumer holds; `None` if it is not attached.
     pub(in crate::topic_leader) fn held_by(&self, id: ConsumerId) -> Option<u64> {
         self.consumers.get(&id).map(|consumer| consumer.in_flight)
+    }
+
+    /// Whether a consumer is attached, and its node can be reached.
+    pub(in crate::topic_leader) fn can_reach(&self, id: ConsumerId) -> bool {
+        self.consumers.get(&id).is_some_and(|consumer| !consumer.is_suspended)
+    }
+
+    pub(super) fn is_reserved(&self, id: ConsumerId) -> bool {
+        self.reserved_name() == Some(self.name_of(id))
     }
 
     /// RDY: how many messages a consumer may hold.

@@ -26,6 +26,7 @@ impl ServedChannel {
             let holding = Holding {
                 holder: self.polled.shared_name(self.consumers.name_of(held.consumer)),
                 poll: terms.poll,
+                request: terms.request,
                 latest_end: terms.latest_end,
                 is_logged: terms.is_logged,
                 stage: Stage::Unanswered,
@@ -63,6 +64,8 @@ impl ServedChannel {
         let holding = Holding {
             holder: self.polled.shared_name(&lease.holder),
             poll: lease.poll,
+            // That is the request's id, unless the worker has named the poll.
+            request: lease.poll,
             latest_end: lease.latest_end,
             is_logged: true,
             stage: Stage::Inherited,

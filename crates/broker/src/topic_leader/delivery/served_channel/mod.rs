@@ -29,6 +29,7 @@ mod unread;
 mod waiting_sets;
 mod workers;
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::IpAddr;
 
@@ -51,6 +52,13 @@ pub(in crate::topic_leader) use in_flight::InFlight;
 pub(in crate::topic_leader) use polled::LeaseTerms;
 pub(in crate::topic_leader) use queue::{Next, Room};
 
+/// A delivery whose lease is in a batch that is under way: see [`offers`](super::offers).
+#[derive(Clone, Copy, Debug)]
+pub(in crate::topic_leader) struct Offer {
+    pub(in crate::topic_leader) consumer: ConsumerId,
+    pub(in crate::topic_leader) delivery: u64,
+}
+
 #[derive(Debug)]
 pub(in crate::topic_leader) struct ServedChannel {
     pub(in crate::topic_leader) name: ChannelName,
@@ -65,6 +73,7 @@ pub(in crate::topic_leader) struct ServedChannel {
     pub(in crate::topic_leader) pace: Pace,
     pub(in crate::topic_leader) polled: PolledLeases,
     pub(in crate::topic_leader) pollers: Pollers,
+    pub(in crate::topic_leader) offers: BTreeMap<Seq, Offer>,
     pub(in crate::topic_leader) lost_holders: LostHolders,
     /// An earlier leader may have delivered any message below this one.
     pub(in crate::topic_leader) inherited_end: Seq,
@@ -91,6 +100,7 @@ impl ServedChannel {
             pace: Pace::new(state.time()),
             polled: PolledLeases::default(),
             pollers: Pollers::default(),
+            offers: BTreeMap::new(),
             lost_holders: LostHolders::new(channel),
             last_dropping_term: state.queue.dropped_duplicates.last_term(),
             inherited_end: state.readable_end(),
@@ -171,7 +181,19 @@ impl ServedChannel {
     }
 
     pub(in crate::topic_leader) fn may_go_on(&mut self) -> bool {
-        self.consumers.have_room() || self.looks_ahead || self.consumers.reserved_name().is_some()
+        self.has_taker() || self.looks_ahead || self.consumers.reserved_name().is_some()
+    }
+
+    /// Whether a consumer has room, or waits for an offered message.
+    pub(in crate::topic_leader) fn has_taker(&mut self) -> bool {
+        self.consumers.have_room() || !self.offers.is_empty()
+    }
+
+    /// The offer of the next message, unless its poll cannot take it any more.
+    pub(in crate::topic_leader) fn take_offer(&mut self, seq: Seq) -> Option<Offer> {
+        let offer = self.offers.remove(&seq)?;
+        let can_take = self.consumers.can_reach(offer.consumer) && !self.consumers.is_reserved(offer.consumer);
+        can_take.then_some(offer)
     }
 
     /// An ephemeral channel lives as long as a consumer is attached.

@@ -14,6 +14,8 @@ use crate::consuming::leases::{LeaseEvent, LeaseOutcome, LeaseTable};
 #[derive(Clone, Copy, Debug)]
 pub(in crate::topic_leader) struct LeaseTerms {
     pub(in crate::topic_leader) poll: Option<PollId>,
+    /// Of a parked poll.
+    pub(in crate::topic_leader) request: Option<PollId>,
     pub(in crate::topic_leader) length: Duration,
     /// With all extensions.
     pub(in crate::topic_leader) length_max: Duration,
@@ -28,6 +30,8 @@ pub(in crate::topic_leader) struct Holding {
     /// A `client_id`.
     pub(in crate::topic_leader) holder: Arc<str>,
     pub(in crate::topic_leader) poll: Option<PollId>,
+    /// The request that may abandon it.
+    pub(in crate::topic_leader) request: Option<PollId>,
     pub(in crate::topic_leader) latest_end: LogTime,
     /// Whether the log has the lease, or is about to.
     pub(in crate::topic_leader) is_logged: bool,

@@ -46,7 +46,7 @@ impl Rig {
         token
     }
 
-    fn report_unanswered(&mut self, poll: u64) {
+    pub(super) fn report_unanswered(&mut self, poll: u64) {
         let polls = Vec::from_iter(PollId::new(poll));
         let operation = Operation::Consume("billing".parse().unwrap(), Consumption::Unanswered(polls));
         let mut answer = self.start_operation(operation);
@@ -54,12 +54,12 @@ impl Rig {
         assert!(is_done(&mut answer));
     }
 
-    fn crash(&mut self) {
+    pub(super) fn crash(&mut self) {
         self.restart();
         self.lead_again();
     }
 
-    fn leased(&self) -> Vec<u64> {
+    pub(super) fn leased(&self) -> Vec<u64> {
         let leases = self.channel("billing").leases();
         leases.map(|lease| lease.seq.get()).collect()
     }

@@ -25,6 +25,7 @@ mod order;
 mod order_rule;
 mod outbox;
 mod outcomes;
+mod parked_polls;
 mod peeking;
 mod previews;
 mod promises;
