@@ -4,8 +4,9 @@ use std::ops::{Add, Sub};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use procfs::{CurrentSI as _, KernelStats};
 use rustix::time::{ClockId, clock_gettime};
+
+use crate::processors::ProcessorTimes;
 
 /// Nanoseconds since the process (or the test) began. Never goes back; comparable only within one clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -88,30 +89,16 @@ pub trait Clock: Send + Sync {
     }
 }
 
-/// How much of the processors' time this process has used, and how much nobody has. Both only grow.
-#[derive(Clone, Copy, Debug)]
-pub struct ProcessorTimes {
-    /// By all threads of the process.
-    pub used: Duration,
-    /// Summed over the machine's cores. Waiting for a disk counts as idle.
-    pub idle: Duration,
-    /// How many the process may use, by its affinity and its quota.
-    pub cores: u32,
-}
-
 /// The operating system's clocks.
 #[derive(Debug)]
 pub struct SystemClock {
     start: Instant,
-    cores: u32,
 }
 
 impl SystemClock {
     /// A clock that begins now.
     pub fn new() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32);
-        let start = Instant::now();
-        Self { start, cores }
+        Self { start: Instant::now() }
     }
 }
 
@@ -137,12 +124,7 @@ impl Clock for SystemClock {
     }
 
     fn processor_times(&self) -> Option<ProcessorTimes> {
-        let machine = KernelStats::current().ok()?.total;
-        Some(ProcessorTimes {
-            used: Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).ok()?,
-            idle: machine.idle_duration() + machine.iowait_duration().unwrap_or_default(),
-            cores: self.cores,
-        })
+        ProcessorTimes::now()
     }
 }
 

@@ -9,8 +9,10 @@
 //! process; [`WallTime`] is what people read and may jump at any moment. Only the log clock of a topic (crate
 //! `nsquorum-topic`) joins them.
 
+mod cgroups;
 mod clock;
 mod long_work;
+mod processors;
 mod random;
 mod spawn;
 mod utc;
@@ -20,8 +22,10 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-pub use clock::{Clock, ManualClock, Monotonic, ProcessorTimes, SystemClock, TokioClock, WallTime};
+pub use cgroups::cgroup_folders;
+pub use clock::{Clock, ManualClock, Monotonic, SystemClock, TokioClock, WallTime};
 pub use long_work::run_long;
+pub use processors::ProcessorTimes;
 pub use random::{Random, SeededRandom, SystemRandom};
 pub use spawn::{Spawn, Task, TokioSpawn};
 pub use utc::rfc3339;

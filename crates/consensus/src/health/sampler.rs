@@ -19,6 +19,7 @@ use super::verdict::{Sickness, Verdict};
 use super::verdict_rules::VerdictRules;
 use crate::liveness::{HEARTBEAT_INTERVAL, LEADER_LEASE};
 use crate::metadata::MetadataState;
+use crate::raft::activity::Activity;
 use crate::replicas::membership::Membership;
 
 /// Of a longer gap between two looks only this much counts: the rest was a pause of this process.
@@ -29,6 +30,7 @@ const ALONE_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct HealthSampler {
     board: Arc<HealthBoard>,
     activity: DiskActivity,
+    proposing: Arc<Activity>,
     metadata: watch::Receiver<Arc<MetadataState>>,
     /// Of the metadata group.
     membership: watch::Receiver<Arc<Membership>>,
@@ -43,6 +45,7 @@ impl HealthSampler {
     pub(crate) fn new(
         board: Arc<HealthBoard>,
         activity: DiskActivity,
+        proposing: Arc<Activity>,
         metadata: watch::Receiver<Arc<MetadataState>>,
         membership: watch::Receiver<Arc<Membership>>,
     ) -> Self {
@@ -50,6 +53,7 @@ impl HealthSampler {
             rules: VerdictRules::new(board.me()),
             board,
             activity,
+            proposing,
             metadata,
             membership,
             disk: DiskWatch::default(),
@@ -90,6 +94,8 @@ impl HealthSampler {
 
     /// Adds the disk's state and the verdict to a report, and publishes it.
     fn conclude(&mut self, mut report: HealthReport, others: &[NodeId], elapsed: Duration) {
+        let beat = self.proposing.load().beat.unwrap_or_default();
+        metrics::gauge!("nsquorum_beat_seconds").set(beat.as_secs_f64());
         let me = self.board.me();
         let metadata = Arc::clone(&self.metadata.borrow());
         let membership = Arc::clone(&self.membership.borrow());

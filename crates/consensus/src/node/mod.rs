@@ -858,6 +858,7 @@ fn sampler(context: &GroupContext, metadata_group: &GroupHandle) -> HealthSample
     HealthSampler::new(
         Arc::clone(&context.health),
         context.store.disk_activity(),
+        Arc::clone(&context.activity),
         context.metadata.clone(),
         metadata_group.membership.clone(),
     )

@@ -2,7 +2,7 @@
 //!
 //! Entries that leave together share writes, syncs and wake-ups, on the leader and on its followers. That costs each
 //! message half a period, so the period is zero while the processors have room. Only processor time decides: waiting
-//! for a disk or for a distant node leaves the processors idle.
+//! for a disk or for a distant node is no shortage.
 
 use std::time::Duration;
 
@@ -12,11 +12,15 @@ use nsquorum_environment::{Monotonic, ProcessorTimes};
 const PERIOD_MIN: Duration = Duration::from_millis(4);
 /// A longer period would save little more, and add to the latency.
 const PERIOD_MAX: Duration = Duration::from_millis(45);
-/// The share of its processors that a node wants to have left, for bursts and background work.
-const WANTED_ROOM: f64 = 0.25;
-/// The period shrinks only with so many times the wanted room. In between it stays, so that it does not swing.
-const PLENTY: f64 = 1.3;
-/// A node that uses less of one core is not the cause of a shortage, and its beat would not help.
+/// A node is short of time if it uses more of its processors than this share. The rest is for bursts.
+const USED_SHARE_MAX: f64 = 0.75;
+/// It is also short if its threads wait longer for a processor than this multiple of the time that they run.
+const WAIT_SHARE_MAX: f64 = 1.0;
+/// The period shrinks only below this share of both bounds. In between it stays, so that it does not swing.
+const SHRINKS_BELOW: f64 = 0.85;
+/// The period doubles above this multiple of a bound.
+const DOUBLES_ABOVE: f64 = 1.25;
+/// A node that uses less of one core is not the cause of its waits, and its beat would not help.
 const USED_CORES_MIN: f64 = 0.2;
 
 /// The period of a node's beat, and the measurement from which the next one follows.
@@ -38,14 +42,15 @@ impl Beat {
         };
         let cores = |time: Duration, before: Duration| time.saturating_sub(before).div_duration_f64(now.since(then));
         let used = cores(times.used, before.used);
-        let room = cores(times.idle, before.idle).min(f64::from(times.cores) - used);
-        // On a large machine, room for as much again is enough.
-        let wanted = (f64::from(times.cores) * WANTED_ROOM).min(used);
-        let factor = if used < USED_CORES_MIN || room > wanted * PLENTY {
+        let wait_share = cores(times.waited, before.waited) / used;
+        let by_others = (used / USED_CORES_MIN).min(wait_share / WAIT_SHARE_MAX);
+        // Above 1 the node is short of time.
+        let shortage = (used / times.cores / USED_SHARE_MAX).max(by_others);
+        let factor = if shortage < SHRINKS_BELOW {
             0.85
-        } else if used < USED_CORES_MIN * PLENTY || room >= wanted {
+        } else if shortage <= 1.0 {
             1.0
-        } else if room >= wanted / 4.0 {
+        } else if shortage <= DOUBLES_ABOVE {
             1.2
         } else {
             2.0
@@ -66,27 +71,38 @@ mod tests {
     const STEP: Duration = Duration::from_millis(250);
 
     /// One of three nodes on two cores.
-    #[derive(Default)]
     struct Node {
         beat: Beat,
         now: Monotonic,
-        used: Duration,
-        idle: Duration,
+        times: ProcessorTimes,
     }
 
     impl Node {
+        fn with_cores(cores: f64) -> Self {
+            let [used, waited] = [Duration::ZERO; 2];
+            Self {
+                beat: Beat::default(),
+                now: Monotonic::START,
+                times: ProcessorTimes { used, waited, cores },
+            }
+        }
+
+        fn step(&mut self, used: f64, waited: f64) -> Duration {
+            self.now = self.now + STEP;
+            self.times.used += STEP.mul_f64(used);
+            self.times.waited += STEP.mul_f64(waited);
+            self.beat.adapt(self.now, self.times);
+            self.beat.period
+        }
+
         /// The periods of ten seconds, in which an entry costs 170 µs and a message 25 µs, on 50 topics.
         fn run(&mut self, rate: f64, cores_of_others: f64) -> Vec<Duration> {
             let step = |_| {
                 let entries = rate.min(50.0 / self.beat.period.as_secs_f64());
                 let used = (entries * 170e-6 + rate * 25e-6).min((2.0 - cores_of_others) / 3.0);
-                self.now = self.now + STEP;
-                self.used += STEP.mul_f64(used);
-                self.idle += STEP.mul_f64((2.0 - cores_of_others - 3.0 * used).max(0.0));
-                let used = self.used;
-                let idle = self.idle;
-                self.beat.adapt(self.now, ProcessorTimes { used, idle, cores: 2 });
-                self.beat.period
+                // The wait in a queue with two servers.
+                let busy = ((3.0 * used + cores_of_others) / 2.0).min(0.99);
+                self.step(used, used * busy.powi(2) / (1.0 - busy.powi(2)))
             };
             (0..40).map(step).collect()
         }
@@ -94,10 +110,10 @@ mod tests {
 
     #[test]
     fn the_period_grows_as_far_as_the_load_needs_stays_there_and_ends_with_the_load() {
-        let mut node = Node::default();
+        let mut node = Node::with_cores(2.0);
         assert_eq!(node.run(2000.0, 0.0), [Duration::ZERO; 40]);
         let mut lower = Duration::ZERO;
-        for rate in [4000.0, 10_000.0] {
+        for rate in [4000.0, 9000.0] {
             let periods = node.run(rate, 0.0);
             assert!(periods[20..].iter().all(|period| *period == periods[20]), "{periods:?}");
             assert!(lower < periods[20] && periods[20] < PERIOD_MAX, "{periods:?}");
@@ -109,17 +125,21 @@ mod tests {
 
     #[test]
     fn a_light_load_gets_no_beat_although_other_programs_take_the_processors() {
-        assert_eq!(Node::default().run(800.0, 1.6), [Duration::ZERO; 40]);
+        assert_eq!(Node::with_cores(2.0).run(800.0, 1.6), [Duration::ZERO; 40]);
     }
 
     #[test]
-    fn a_node_at_its_quota_is_short_of_time_on_an_idle_machine() {
-        let mut beat = Beat::default();
-        for step in 0..2 {
-            let used = STEP * 2 * step;
-            let idle = STEP * 60 * step;
-            beat.adapt(Monotonic::START + STEP * step, ProcessorTimes { used, idle, cores: 2 });
+    fn a_node_that_never_waits_is_short_of_time_only_near_its_quota() {
+        for (cores, used, period) in [
+            (2.0, 1.0, Duration::ZERO),
+            (2.0, 2.0, PERIOD_MIN),
+            (1.9, 1.0, Duration::ZERO),
+            (0.5, 0.45, PERIOD_MIN),
+            (0.15, 0.15, PERIOD_MIN),
+        ] {
+            let mut node = Node::with_cores(cores);
+            node.step(used, 0.0);
+            assert_eq!(node.step(used, 0.0), period, "{used} of {cores}");
         }
-        assert_eq!(beat.period(), Some(PERIOD_MIN));
     }
 }

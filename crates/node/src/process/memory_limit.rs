@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use nsquorum_environment::cgroup_folders;
+
 /// Resident memory of a replica whose topic has been busy and has a backlog. A new topic takes less, but nothing keeps
 /// it from becoming busy.
 const REPLICA_BYTES: u64 = 288 << 10;
@@ -27,31 +29,17 @@ fn replicas_in(limit_bytes: u64, memory_budget: u64) -> usize {
 
 /// The lowest of the machine's memory and the limits of the process's cgroups. `root` holds `proc` and `sys`.
 pub(crate) fn limit_bytes(root: &Path) -> Option<u64> {
-    let read = |path: &Path| std::fs::read_to_string(root.join(path)).unwrap_or_default();
-    let meminfo = read(Path::new("proc/meminfo"));
+    let read = |path: &Path| std::fs::read_to_string(path).unwrap_or_default();
+    let meminfo = read(&root.join("proc/meminfo"));
     let machine = meminfo.lines().find_map(|line| {
         let kib = line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?;
         kib.parse::<u64>().ok()?.checked_mul(1024)
     });
     let mut limits = Vec::from_iter(machine);
-    for line in read(Path::new("proc/self/cgroup")).lines() {
-        let mut fields = line.splitn(3, ':').skip(1);
-        let (mount, file) = match fields.next() {
-            Some("") => ("sys/fs/cgroup", "memory.max"),
-            Some(controllers) if controllers.split(',').any(|name| name == "memory") => {
-                ("sys/fs/cgroup/memory", "memory.limit_in_bytes")
-            }
-            _ => continue,
-        };
-        // Every cgroup above limits the process too. A container has its own cgroup mounted as the topmost one.
-        let own = Path::new(fields.next().unwrap_or_default().trim_start_matches('/'));
-        let limit_of = |cgroup| {
-            read(&Path::new(mount).join(cgroup).join(file))
-                .trim()
-                .parse::<u64>()
-                .ok()
-        };
-        limits.extend(own.ancestors().filter_map(limit_of));
+    for folder in cgroup_folders(root, "memory") {
+        for file in ["memory.max", "memory.limit_in_bytes"] {
+            limits.extend(read(&folder.join(file)).trim().parse::<u64>().ok());
+        }
     }
     limits.into_iter().min()
 }

@@ -101,6 +101,7 @@ const GAUGES: &[(&str, &str)] = &[
     ("nsquorum_certificate_lifetime_seconds", "For how long the node's TLS certificate was issued."),
     ("nsquorum_replication_factor", "Replicas that the cluster gives a new topic."),
     ("nsquorum_metadata_voters", "Nodes that vote in the metadata group."),
+    ("nsquorum_beat_seconds", "The period at which a node that is short of processor time writes; otherwise 0."),
     ("nsquorum_groups_led", "Raft groups that this node leads."),
     ("nsquorum_groups_under_replicated", "Raft groups that this node leads and that have a replica out of sync."),
     ("nsquorum_clock_error_seconds", "How far this node's wall clock is ahead of most others; negative if behind."),
