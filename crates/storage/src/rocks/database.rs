@@ -143,6 +143,11 @@ fn family_options(name: &str, memtable_bytes: u64, cache: &Cache, purge_marks: &
     family.set_max_write_buffer_number(2);
     family.set_compression_type(DBCompressionType::None);
     family.set_level_zero_file_num_compaction_trigger(4);
+    // A backlog of compactions slows reads down. It must not stop writes, for which all topics of the node wait.
+    family.set_level_zero_slowdown_writes_trigger(i32::MAX);
+    family.set_level_zero_stop_writes_trigger(i32::MAX);
+    family.set_soft_pending_compaction_bytes_limit(0);
+    family.set_hard_pending_compaction_bytes_limit(0);
     let mut table = BlockBasedOptions::default();
     table.set_block_size(16 << 10);
     table.set_block_cache(cache);
