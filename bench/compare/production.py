@@ -59,8 +59,8 @@ def make_keys(folder: Path) -> None:
     for name in ("secret", "keys"):
         write_private(folder / name, secrets.token_hex(32))
     for name in ("ca", "node"):
-        rsa = ["-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:3072"]
-        output("openssl", "genpkey", "-quiet", *rsa, "-out", f"{folder}/{name}.key")
+        curve = ["-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256"]
+        output("openssl", "genpkey", "-quiet", *curve, "-out", f"{folder}/{name}.key")
     authority = ["-key", f"{folder}/ca.key", "-out", f"{folder}/ca.pem", "-subj", "/CN=nsquorum-authority"]
     output("openssl", "req", "-x509", *authority, "-addext", "keyUsage=critical,keyCertSign")
     node = ["-key", f"{folder}/node.key", "-out", f"{folder}/node.pem", "-subj", "/CN=nsquorum"]
