@@ -37,6 +37,8 @@ type poll struct {
 	reserved int
 	// No handler is free for the first message, so the node must hand over no last attempt.
 	isAhead bool
+	// A worker has one poll at a time that waits for messages. Its others only go with results.
+	waits bool
 }
 
 // A channel makes the requests of one worker.
@@ -56,7 +58,7 @@ type channel struct {
 	roundTrip atomic.Int64
 }
 
-// post sends items. A poll that goes with them does not wait for messages, and gets only one attempt.
+// post sends items. A poll that goes with them gets only one attempt.
 func (c *channel) post(ctx context.Context, items []item, asked poll, timeout time.Duration) (channelAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -77,7 +79,8 @@ func (c *channel) ask(ctx context.Context, items []item, asked poll, stop <-chan
 		c.takesResultsWithPolls.Store(true)
 		c.allowsPrefetch.Store(answer.Prefetch)
 	}
-	if len(items) > 0 && items[0].Action != "extend" {
+	// Only a full answer shows that its poll has not waited.
+	if len(items) > 0 && items[0].Action != "extend" && (!asked.waits || len(answer.Messages) == asked.count) {
 		c.roundTrip.Store(int64(time.Since(call.triedAt)))
 	}
 	answer.askedAt = call.triedAt
@@ -87,23 +90,26 @@ func (c *channel) ask(ctx context.Context, items []item, asked poll, stop <-chan
 	return answer, nil
 }
 
+// wait leaves most of the lease, because a lease counts from its poll's request.
+func (c *channel) wait() time.Duration { return smaller(pollWait, c.lease/renewalsPerLease) }
+
 func (c *channel) requestFor(items []item, asked poll) request {
-	// A lease counts from its poll's request, so the wait must leave most of the lease.
-	wait := smaller(pollWait, c.lease/renewalsPerLease)
 	req := request{path: "/settle", query: url.Values{"topic": {c.topic}, "channel": {c.name}}, headers: eachItemHeader}
 	if asked.count > 0 {
 		req.path = "/receive"
 		req.query.Set("count", strconv.Itoa(asked.count))
-		req.query.Set("wait", durationText(wait))
+		req.query.Set("wait", durationText(c.wait()))
 		req.query.Set("lease", durationText(c.lease))
 		req.query.Set("client_id", c.clientID)
 	}
 	if asked.isAhead {
 		req.headers += "X-NSQ-Ahead: true\r\n"
 	}
-	if items == nil {
-		req.wait = wait
-	} else {
+	if asked.waits {
+		req.wait = c.wait()
+		req.headers += "X-NSQ-Wait: true\r\n"
+	}
+	if items != nil {
 		// Marshal cannot fail for strings.
 		req.body, _ = json.Marshal(map[string][]item{"items": items})
 	}

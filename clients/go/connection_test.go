@@ -51,7 +51,8 @@ func TestATLSConnectionIsReusedUnlessItHoldsASurplusAnswer(t *testing.T) {
 		server.Listener = bufferedListener{server.Listener}
 		server.StartTLS()
 		defer server.Close()
-		target := &node{tls: &tls.Config{InsecureSkipVerify: true}}
+		target := newNode("", "")
+		target.tls = &tls.Config{InsecureSkipVerify: true}
 		target.host, target.port, _ = net.SplitHostPort(server.Listener.Addr().String())
 		defer target.close()
 		encoded := request{path: "/pub"}.encode("node", "", "")

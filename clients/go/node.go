@@ -15,6 +15,8 @@ import (
 
 const (
 	idleConnectionsMax = 256
+	// A stall lets calls pile up, and a handshake for each of them would prolong it.
+	connectingMax = 4
 	// Firewalls forget idle connections without telling either end.
 	idleTimeMax = 30 * time.Second
 )
@@ -29,6 +31,10 @@ type node struct {
 	// The nanoseconds that cancelled requests have waited in all, since the node's latest answer.
 	waitedInVain      atomic.Int64
 	isLoggedAsForeign atomic.Bool
+	// It has an element for each connection that is being opened.
+	connecting chan struct{}
+	// Hands a connection to a call that waits for one.
+	freed chan *connection
 
 	mu       sync.Mutex
 	idle     []*connection
@@ -37,14 +43,16 @@ type node struct {
 	failedAt map[string]time.Time
 }
 
+func newNode(authority, host string) *node {
+	connecting := make(chan struct{}, connectingMax)
+	return &node{authority: authority, host: host, connecting: connecting, freed: make(chan *connection)}
+}
+
 // send makes exactly one attempt, and follows no redirect.
 func (n *node) send(ctx context.Context, encoded []byte, silenceMax time.Duration) (*response, *failure) {
-	conn := n.takeIdle()
-	if conn == nil {
-		var err error
-		if conn, err = n.connect(ctx, silenceMax); err != nil {
-			return nil, failureOfError(err, false)
-		}
+	conn, err := n.connection(ctx, silenceMax)
+	if err != nil {
+		return nil, failureOfError(err, false)
 	}
 	conn.socket.begin(ctx, silenceMax)
 	began := time.Now()
@@ -60,6 +68,28 @@ func (n *node) send(ctx context.Context, encoded []byte, silenceMax time.Duratio
 		conn.socket.Close()
 	}
 	return answer, nil
+}
+
+// connection returns an idle one, the first that becomes free, or a new one.
+func (n *node) connection(ctx context.Context, silenceMax time.Duration) (*connection, error) {
+	if conn := n.takeIdle(); conn != nil {
+		return conn, nil
+	}
+	giveUpAt := time.Now().Add(silenceMax)
+	waiting, cancel := context.WithDeadline(ctx, giveUpAt)
+	defer cancel()
+	select {
+	case conn := <-n.freed:
+		return conn, nil
+	case <-waiting.Done():
+		return nil, waiting.Err()
+	case n.connecting <- struct{}{}:
+	}
+	defer func() { <-n.connecting }()
+	if conn := n.takeIdle(); conn != nil {
+		return conn, nil
+	}
+	return n.connect(ctx, time.Until(giveUpAt))
 }
 
 func (n *node) connect(ctx context.Context, silenceMax time.Duration) (*connection, error) {
@@ -155,6 +185,11 @@ func (n *node) takeIdle() *connection {
 }
 
 func (n *node) keepIdle(conn *connection) bool {
+	select {
+	case n.freed <- conn:
+		return true
+	default:
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.isClosed || len(n.idle) >= idleConnectionsMax {

@@ -6,9 +6,16 @@ import (
 	"time"
 )
 
+// How long the next poll waits for quick handlers, so that their finishes need no request of their own.
+const gatherMax = 5 * time.Millisecond
+
 // receiveMessages keeps the worker's places filled. It ends the worker once that has stopped and holds no message.
 func (w *Worker) receiveMessages() {
-	for asked := w.nextPoll(); asked.count > 0; asked = w.nextPoll() {
+	for asked, finishes := w.nextPoll(); asked.count > 0; asked, finishes = w.nextPoll() {
+		if finishes != nil {
+			w.settleWith(asked, finishes)
+			continue
+		}
 		// A poll outlasts any outage, so any other error means that the worker has stopped.
 		answer, err := w.channel.ask(w.ended, nil, asked, w.stopping.Done())
 		if errors.As(err, new(*Refused)) {
@@ -23,17 +30,46 @@ func (w *Worker) receiveMessages() {
 	w.end()
 }
 
-// nextPoll waits for a free place. It asks for nothing if the worker can end.
-func (w *Worker) nextPoll() poll {
+// nextPoll waits for a free place, or for finishes that free theirs. It asks for nothing if the worker can end.
+func (w *Worker) nextPoll() (asked poll, finishes []item) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.gather()
 	for !w.isStuck && (!w.isStopping() || len(w.held) > 0) {
-		if asked := w.reserve(0); asked.count > 0 {
-			return asked
+		if w.resultsMayWait() {
+			finishes = w.results
 		}
+		if asked = w.reserve(len(finishes)); asked.count > 0 {
+			break
+		}
+		finishes = nil
+		w.sendResults()
 		w.changed.Wait()
 	}
-	return poll{}
+	if finishes != nil {
+		w.results = nil
+	}
+	w.sendResults()
+	w.isBetweenPolls = false
+	asked.waits = true
+	return asked, finishes
+}
+
+// gather waits a moment for the results of the last poll's messages. It needs the lock.
+func (w *Worker) gather() {
+	if w.expectedResults == 0 || w.handlerTime >= gatherMax {
+		return
+	}
+	timer := time.AfterFunc(gatherMax, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.expectedResults = 0
+		w.changed.Signal()
+	})
+	defer timer.Stop()
+	for w.expectedResults > 0 {
+		w.changed.Wait()
+	}
 }
 
 // reserve returns what a poll may ask for, if it settles so many messages itself. The worker has a place for each
@@ -47,7 +83,7 @@ func (w *Worker) reserve(settling int) poll {
 	reserved := larger(0, count-settling)
 	w.awaited += count
 	w.reserved += reserved
-	return poll{count, reserved, isAhead}
+	return poll{count: count, reserved: reserved, isAhead: isAhead}
 }
 
 // exchange frees the places of a request that has ended, and fills them with its deliveries. That is one step, so that
@@ -57,6 +93,14 @@ func (w *Worker) exchange(asked poll, settled []item, answer channelAnswer) {
 	defer w.mu.Unlock()
 	w.awaited -= asked.count
 	w.reserved -= asked.reserved
+	if asked.waits {
+		w.isBetweenPolls = true
+		w.expectedResults = len(answer.Messages)
+		// After a full answer more messages may wait, so the next poll goes at once.
+		if w.expectedResults == asked.count {
+			w.expectedResults = 0
+		}
+	}
 	for _, item := range settled {
 		delete(w.held, item.job)
 		if w.newest[item.job.identity] == item.job {

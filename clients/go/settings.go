@@ -57,7 +57,7 @@ func parseNodes(config Config) ([]*node, error) {
 		if address.Scheme == "" && needsScheme {
 			return nil, fmt.Errorf("with TLS settings, write https://%s or http://%[1]s", address.Host)
 		}
-		node := &node{authority: address.Host, host: address.Hostname()}
+		node := newNode(address.Host, address.Hostname())
 		node.port = valueOr(address.Port(), defaultPorts[address.Scheme])
 		isLoopback := strings.EqualFold(node.host, "localhost") || net.ParseIP(node.host).IsLoopback()
 		if address.Scheme == "" && hasToken && !isLoopback {

@@ -64,6 +64,10 @@ type Worker struct {
 	// Fewer than itemsMax results, which wait for the request before them.
 	results    []item
 	isSettling bool
+	// No waiting poll is open, so the next one may take the results along.
+	isBetweenPolls bool
+	// How many results of the last poll's messages the next poll waits for.
+	expectedResults int
 	// Overdue handlers keep the worker from working, or from ending.
 	isStuck bool
 	// The error that has ended the worker, or is about to.

@@ -96,3 +96,28 @@ class Rounds(unittest.TestCase):
         self.assertIsNone(finish.headers["X-NSQ-Unanswered"])
         is_finished.set()
         worker.stop_after()
+
+    @with_each_library
+    def test_a_finish_goes_with_the_next_waiting_poll(self, driver, cluster):
+        topic = cluster.new_topic()
+        proxy = Proxy(cluster, "/")
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=600)
+        for body in BODIES:
+            cluster.publish(topic, body)
+            worker.settle(expect(worker.take(), body=body, attempts=1))
+            cluster.until_states(topic)
+        worker.stop_after()
+        self.assertEqual([request.headers["X-NSQ-Wait"] for request in shared_requests(proxy)], ["true"] * len(BODIES))
+        self.assertEqual([request.path for request in proxy.requests if not request.is_poll()], [])
+
+    @with_each_library
+    def test_only_a_finish_whose_lease_outlasts_the_wait_goes_with_a_waiting_poll(self, driver, cluster):
+        for action, lease in [("fail", 600), ("finish", 3)]:
+            topic = cluster.new_topic(SLOW_RETRIES)
+            cluster.publish(topic, "x")
+            proxy = Proxy(cluster, "/")
+            worker = driver.client(**proxy.settings("billing")).worker(topic, lease=lease)
+            worker.settle(worker.take(), action, reason="declined")
+            wait_for("the result", lambda proxy=proxy: shared_requests(proxy))
+            worker.stop_after()
+            self.assertEqual([request.headers["X-NSQ-Wait"] for request in shared_requests(proxy)], [None])
