@@ -224,6 +224,15 @@ impl Admission {
         }
     }
 
+    /// Takes `bytes` only while half of the bound stays free, so that nobody has to wait for them.
+    pub fn try_admit_spare(&self, bytes: usize) -> Option<Admitted> {
+        let used = self.0.used_bytes.load(Ordering::Acquire);
+        if used.saturating_add(bytes) > self.0.bytes_max / 2 {
+            return None;
+        }
+        self.try_admit(bytes)
+    }
+
     /// Takes `bytes`, waiting until the bound allows it.
     pub async fn admit(&self, bytes: usize) -> Admitted {
         self.when_free(|| self.try_admit(bytes)).await
@@ -487,6 +496,14 @@ mod tests {
             ..Environment::system()
         };
         Admission::new(bytes_max, environment)
+    }
+
+    #[test]
+    fn spare_room_ends_at_half_of_the_bound() {
+        let admission = admission(100);
+        let taken = [30, 20, 1].map(|bytes| admission.try_admit_spare(bytes));
+        assert_eq!(taken.each_ref().map(Option::is_some), [true, true, false]);
+        assert!(admission.try_admit(50).is_some());
     }
 
     #[test]

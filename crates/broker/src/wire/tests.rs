@@ -224,7 +224,7 @@ fn every_to_leader() -> Vec<ToLeader> {
     all
 }
 
-fn later_operations() -> [Operation; 7] {
+fn later_operations() -> [Operation; 9] {
     let [lease, lease_max] = [1, 2].map(Duration::from_secs);
     let items = [
         LeaseStep::Begin {

@@ -59,8 +59,10 @@ const IDLE_AFTER: Duration = Duration::from_secs(1);
 const LINGER_TIME: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 4 << 20;
 
-/// A command of more bytes needs room before it is read completely. So does more input behind a waiting duplicate.
+/// A command of more bytes needs room before it is read completely.
 const COMMAND_BYTES_FREE: usize = 16 * 1024;
+/// The input behind a waiting duplicate takes its room in such pieces. The first is free.
+const WITHHELD_PIECE_BYTES: usize = 64 * 1024;
 
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
@@ -425,8 +427,8 @@ impl Shell {
         let has_closed = if self.input_ended {
             !self.machine.has_unsubmitted_input()
         } else {
-            let may_not_read = self.machine.has_back_pressure() || self.machine.withholds_publish();
-            may_not_read && transport.socket().is_closed_by_peer()
+            let may_have_stopped_reading = self.machine.has_back_pressure() || self.machine.withholds_publish();
+            may_have_stopped_reading && transport.socket().is_closed_by_peer()
         };
         if has_closed {
             self.publisher.leave();
@@ -813,7 +815,7 @@ impl Shell {
             self.input.bytes().clear();
             return read;
         }
-        // It reads on behind a waiting duplicate, to see whether the producer closes. That would repeat nothing.
+        // Only reading on shows whether the producer closes. It then never retries, so its publishes must be stored.
         if self.machine.withholds_publish() {
             return Ok(self.take_withheld_room() && self.poll_piece(transport, 0, cx, now)?);
         }
@@ -852,14 +854,14 @@ impl Shell {
         }
     }
 
-    /// Whether more may be read behind a waiting duplicate: as much as behind any unanswered publish.
+    /// Whether more may be read behind a waiting duplicate: as much as behind any publish, while the node can spare it.
     fn take_withheld_room(&mut self) -> bool {
         let bytes = self.input.bytes().len();
         if bytes >= self.config.read_ahead_bytes_max() {
             return false;
         }
-        while bytes > (self.withheld_room.len() + 1) * COMMAND_BYTES_FREE {
-            match self.broker.admission().try_admit(COMMAND_BYTES_FREE) {
+        while bytes > (self.withheld_room.len() + 1) * WITHHELD_PIECE_BYTES {
+            match self.broker.admission().try_admit_spare(WITHHELD_PIECE_BYTES) {
                 Some(admitted) => self.withheld_room.push(admitted),
                 None => return false,
             }

@@ -373,6 +373,7 @@ impl Service for HttpFrontend {
         let names = names_in(request.uri().query());
         let need = endpoint.need(Target::from(&names));
         let describe = || AuditEntry::of(request, need);
+        let is_of_libraries = matches!(endpoint, Endpoint::Publish | Endpoint::Receive | Endpoint::Settle);
         let permit = match self
             .config
             .access
@@ -380,9 +381,7 @@ impl Service for HttpFrontend {
             .await
         {
             Ok(permit) => permit,
-            Err(denial) if endpoint == Endpoint::Receive => {
-                return denial_of_worker(&denial, Target::from(&names));
-            }
+            Err(denial) if is_of_libraries => return self.denial_of_library(&denial, endpoint, Target::from(&names)),
             Err(refusal) => return refusal_response(&refusal),
         };
         let changes_setting = endpoint == Endpoint::Setting(SettingAction::Change);
@@ -401,7 +400,6 @@ impl Service for HttpFrontend {
         };
         let mut response = answer.map_or_else(HttpError::into_response, Reply::into_response);
         let status = response.status();
-        let is_of_libraries = matches!(endpoint, Endpoint::Publish | Endpoint::Receive | Endpoint::Settle);
         if is_of_libraries || matches!(endpoint, Endpoint::Pub | Endpoint::Mpub) {
             self.add_directions(&mut response, names.topic.as_deref());
         }
@@ -418,16 +416,25 @@ impl Service for HttpFrontend {
     }
 }
 
-/// A denial with status 401 says which token the worker needs.
-fn denial_of_worker(denial: &Refusal, target: Target<'_>) -> Response {
-    let mut response = refusal_response(denial);
-    if let Some((topic, channel)) = target.topic.zip(target.channel)
-        && response.status() == StatusCode::UNAUTHORIZED
-    {
-        let error = with_advice(denial.code().because(denial), topic, channel);
-        *response.body_mut() = refusal(&error).into_response().into_body();
+impl HttpFrontend {
+    /// It names the cluster, or a new client would go on to a stale address. A worker hears which token it needs.
+    fn denial_of_library(&self, denial: &Refusal, endpoint: Endpoint, target: Target<'_>) -> Response {
+        let mut response = refusal_response(denial);
+        if let Some(own) = self.broker.cluster_for_clients(self.admin.cluster) {
+            name_cluster(&mut response, own);
+        }
+        // An auth server has its own secrets.
+        if endpoint == Endpoint::Receive
+            && response.status() == StatusCode::UNAUTHORIZED
+            && self.config.auth.is_none()
+            && let Some(Ok(topic)) = target.topic.map(str::parse)
+            && let Some(Ok(channel)) = target.channel.map(str::parse)
+        {
+            let error = with_advice(denial.code().because(denial), &topic, &channel);
+            *response.body_mut() = refusal(&error).into_response().into_body();
+        }
+        response
     }
-    response
 }
 
 fn address_of(request: &Request) -> IpAddr {

@@ -101,7 +101,7 @@ impl HttpFrontend {
         let unanswered = unanswered_polls(request)?;
         let admitted = self.config.drain.admit();
         let ticket = admitted.map_err(|draining| ErrorCode::Unavailable.because(draining.to_string()))?;
-        let advised = |error| with_advice(error, of.topic.as_str(), of.channel.as_str());
+        let advised = |error| with_advice(error, &of.topic, &of.channel);
         let returned = self.broker.return_unanswered(&of.topic, &of.channel, unanswered).await;
         returned.map_err(advised)?;
 

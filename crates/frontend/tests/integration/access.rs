@@ -184,3 +184,21 @@ async fn where_clients_need_a_certificate_plain_http_only_shows() {
     }
     assert_eq!(request(&node, "GET", "/stats", b"").await.status, 200);
 }
+
+#[tokio::test]
+async fn a_denial_names_the_cluster_and_advises_no_command_with_an_invalid_name() {
+    let node = node_with(AccessSettings {
+        client_networks: vec![Network::Local],
+        ..only_from("local")
+    })
+    .await;
+    for (route, is_advised) in [
+        ("/publish?topic=t", false),
+        ("/receive?topic=t&channel=c", true),
+        ("/receive?topic=t&channel=c%3Bls", false),
+    ] {
+        let denied = with_headers(&node, &format!("POST {route}"), "Via: 192.0.2.7\r\n", "").await;
+        assert_eq!((denied.status, denied.body.contains("token new")), (401, is_advised));
+        assert!(denied.head.to_lowercase().contains("x-nsq-cluster: "), "{route}");
+    }
+}

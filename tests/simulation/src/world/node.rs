@@ -135,8 +135,8 @@ impl Clock for OverworkedClock {
     fn processor_times(&self) -> Option<ProcessorTimes> {
         Some(ProcessorTimes {
             used: self.now().since(Monotonic::START),
-            idle: Duration::ZERO,
-            cores: 1,
+            waited: Duration::ZERO,
+            cores: 1.0,
         })
     }
 }

@@ -260,10 +260,11 @@ fn is_released(first: Seq, looked_up: &PublishKeys, known: &PublishInputs<'_>) -
 
 /// Whether a released message may be of a repeated batch, although the index or the state no longer says so.
 fn may_hide_release(first: Seq, looked_up: &PublishKeys, known: &PublishInputs<'_>) -> bool {
-    let releases_known_from = first.min(known.state.kept_from());
+    // The state may have forgotten that the key of an earlier message was released.
+    let remembered_from = first.min(known.state.kept_from());
     let mut first_keys = looked_up.iter().flatten().filter_map(|message| message.first.as_ref());
-    let has_expired_key = first_keys.any(|answer| answer.row.is_none_or(|row| row.seq < releases_known_from.get()));
-    looked_up.len() > 1 && has_expired_key && known.state.queue.may_have_released_since(first)
+    let has_forgotten_key = first_keys.any(|answer| answer.row.is_none_or(|row| row.seq < remembered_from.get()));
+    looked_up.len() > 1 && has_forgotten_key && known.state.queue.may_have_released_since(first)
 }
 
 /// The messages of a call that was stored before. Those without a key follow its first.
