@@ -2,20 +2,18 @@
 
 use bytes::Bytes;
 use nsquorum_links::Frame;
-use nsquorum_protocol::Headers;
-use nsquorum_topic::{Attempts, Key, Keys, LogTime};
 
+use super::delivery::{delivery_from_wire, delivery_to_wire};
 use super::head::frame;
 use super::messages::head::Content;
 use super::messages::{self, reply};
 use super::operation::{result_from_wire, result_to_wire};
 use super::parts::{
     channel_name, publish_answer_to_wire, publish_result_from_wire, subscribe_result_from_wire,
-    subscribe_result_to_wire, token_from_wire, token_to_wire,
+    subscribe_result_to_wire,
 };
 use super::stats::{stats_from_wire, stats_to_wire};
 use super::{Framed, FromLeader, Reply, WireError};
-use crate::consuming::leases::Delivery;
 use crate::consuming::subscription::SubscriptionId;
 
 impl Framed<FromLeader> {
@@ -81,52 +79,6 @@ impl FromLeader {
             },
             _ => return Err(WireError::Value("direction")),
         })
-    }
-}
-
-/// Without its subscription and its body.
-pub(super) fn delivery_to_wire(delivery: &Delivery) -> messages::Deliver {
-    messages::Deliver {
-        subscription: 0,
-        token: Some(token_to_wire(&delivery.token)),
-        published_at: delivery.published_at.get(),
-        keys: delivery.keys.as_deref().map(keys_to_wire),
-        crc32c: delivery.crc32c,
-        forbids_prefetch: !delivery.allows_prefetch,
-        is_last_attempt: delivery.is_last_attempt,
-        attempts_max: delivery.attempts_max.map(|max| max.get().into()),
-    }
-}
-
-pub(super) fn delivery_from_wire(deliver: messages::Deliver, body: Bytes) -> Result<Delivery, WireError> {
-    Ok(Delivery {
-        token: token_from_wire(deliver.token)?,
-        published_at: LogTime::new(deliver.published_at),
-        body,
-        keys: deliver.keys.map(keys_from_wire).map(Box::new),
-        crc32c: deliver.crc32c,
-        attempts_max: deliver
-            .attempts_max
-            .map(|max| Attempts::new(max.try_into().unwrap_or(u16::MAX))),
-        allows_prefetch: !deliver.forbids_prefetch,
-        is_last_attempt: deliver.is_last_attempt,
-    })
-}
-
-fn keys_to_wire(keys: &Keys) -> messages::DeliveredKeys {
-    let bytes = |key: &Option<Key>| key.as_ref().map(Key::bytes).cloned().unwrap_or_default();
-    messages::DeliveredKeys {
-        dedup: bytes(&keys.dedup),
-        order: bytes(&keys.order),
-        headers: Bytes::from(&keys.headers),
-    }
-}
-
-fn keys_from_wire(keys: messages::DeliveredKeys) -> Keys {
-    Keys {
-        dedup: Key::new(keys.dedup).ok(),
-        order: Key::new(keys.order).ok(),
-        headers: Headers::from_encoded(keys.headers),
     }
 }
 

@@ -14,6 +14,7 @@
 
 mod association;
 mod bundle;
+mod delivery;
 mod from_leader;
 mod head;
 #[cfg(any(test, fuzzing))]

@@ -8,7 +8,7 @@ use nsquorum_ids::GroupId;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::PollId;
 
-use super::from_leader::{delivery_from_wire, delivery_to_wire};
+use super::delivery::{delivery_from_wire, delivery_to_wire};
 use super::parts::{channel_name, client_from_wire, client_to_wire};
 use super::{WireError, messages};
 use crate::administration::operation::Operation;

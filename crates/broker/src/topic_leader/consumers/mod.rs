@@ -4,7 +4,7 @@
 //! - [`subscriptions`]: a consumer comes and goes.
 //! - [`lease_events`](mod@lease_events): a FIN, a requeue or a timeout. [`finishing`] says when a FIN counts.
 //! - [`http_leases`]: the same for consumers over HTTP, whose requests wait in [`http_requests`].
-//! - [`parked_polls`]: their wishes for messages, whose leases begin in [`poll_leases`].
+//! - [`polling`]: their wishes for messages, which wait in [`parked_polls`] and get [`poll_leases`].
 //! - [`logged_leases`]: those of their leases that outlast a leader. [`stalls`] delays their expiry.
 //! - [`claims`]: what consumers hold when a leadership begins or ends, or a link is back.
 //! - [`ephemeral`]: when ephemeral topics and channels end, and which messages they drop.
@@ -18,6 +18,7 @@ mod lease_events;
 mod logged_leases;
 mod parked_polls;
 mod poll_leases;
+mod polling;
 mod stalls;
 mod subscriptions;
 mod unanswered_polls;

@@ -1,32 +1,17 @@
-//! Polls that wait at the leader.
-//!
-//! A parked poll is a consumer of its channel, and takes its turns like any other. It gathers deliveries until a batch
-//! leaves with its [leases](super::poll_leases), and is answered when that batch is applied. A poll whose leases need
-//! not be logged is answered at once.
+//! The polls that wait at the leader, and what each has got so far.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use nsquorum_api::Error;
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, ChannelIncarnation};
+use nsquorum_topic::{Channel, ChannelIncarnation, LogTime};
 
-use super::Consumers;
-use super::http_leases::{check_http_receive, repeated_poll};
-use super::lease_events::{lease_events, logs_all_leases};
-use super::poll_leases::{ProposedLeases, begin_leases, end_unused_leases};
-use crate::administration::operation::Answer;
-use crate::administration::refusals::{no_channel, unavailable};
-use crate::consuming::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
+use super::lease_events::logs_all_leases;
+use crate::consuming::leases::{Delivery, DeliveryToken};
 use crate::consuming::poll::{Poll, PollName};
-use crate::consuming::subscription::{SubscriptionId, SubscriptionOptions};
-use crate::topic_leader::delivery::{Consumer, ConsumerId, Dispatcher, Recipient};
+use crate::consuming::subscription::SubscriptionId;
+use crate::topic_leader::delivery::ConsumerId;
 use crate::topic_leader::outputs::Asker;
-use crate::topic_leader::shared::Shared;
-
-/// Of one topic.
-const POLLS_MAX: usize = 16_384;
 
 /// Who waits for the answer about a poll.
 #[derive(Debug)]
@@ -37,7 +22,7 @@ pub(in crate::topic_leader) struct PollRequest {
 }
 
 impl PollRequest {
-    const fn consumer(&self) -> ConsumerId {
+    pub(super) const fn consumer(&self) -> ConsumerId {
         let subscription = SubscriptionId::of_parked(self.name.request);
         match self.asker {
             Asker::Client(_) => ConsumerId::local(subscription),
@@ -46,16 +31,24 @@ impl PollRequest {
     }
 }
 
+/// The leases of one poll in a batch.
+#[derive(Debug)]
+pub(super) struct ProposedLeases {
+    pub(super) ticket: u64,
+    pub(super) tokens: Vec<DeliveryToken>,
+    pub(super) latest_end: LogTime,
+}
+
 #[derive(Debug)]
 pub(super) struct Parked {
     pub(super) request: PollRequest,
     pub(super) poll: Poll,
     pub(super) channel: ChannelIncarnation,
     /// The end of its wait.
-    until: Monotonic,
+    pub(super) until: Monotonic,
     pub(super) deliveries: Vec<Delivery>,
     /// It has refused a delivery, and takes none behind that one.
-    is_full: bool,
+    pub(super) is_full: bool,
     pub(super) proposed: Option<ProposedLeases>,
 }
 
@@ -83,7 +76,7 @@ impl ParkedPolls {
         self.awake.extend(found.map(|(id, _)| *id));
     }
 
-    fn wake_due(&mut self, now: Monotonic) {
+    pub(super) fn wake_due(&mut self, now: Monotonic) {
         while let Some((until, id)) = self.deadlines.first().copied()
             && until <= now
         {
@@ -92,273 +85,16 @@ impl ParkedPolls {
         }
     }
 
-    fn remove(&mut self, id: ConsumerId) -> Option<Parked> {
+    pub(super) fn insert(&mut self, parked: Parked) {
+        let id = parked.request.consumer();
+        self.deadlines.insert((parked.until, id));
+        self.by_id.insert(id, parked);
+    }
+
+    pub(super) fn remove(&mut self, id: ConsumerId) -> Option<Parked> {
         let parked = self.by_id.remove(&id)?;
         self.deadlines.remove(&(parked.until, id));
         self.awake.remove(&id);
         Some(parked)
     }
-}
-
-/// What a step does with a poll.
-enum Next {
-    /// It has nothing, and time left.
-    Sleep,
-    /// It is looked at again in the next step.
-    Wait,
-    WaitForBatch,
-    Lease,
-    /// It ends without messages.
-    End(Result<(), Error>),
-}
-
-impl Consumers {
-    pub(in crate::topic_leader) fn add_poll(
-        &mut self,
-        request: PollRequest,
-        poll: Poll,
-        dispatcher: &mut Dispatcher,
-        shared: &mut Shared<'_>,
-        now: Monotonic,
-    ) {
-        self.end_request(&request, dispatcher, shared, now);
-        if self.polls.by_id.len() >= POLLS_MAX {
-            let refusal = unavailable("too many polls wait for this topic");
-            return shared.outputs.answer(request.asker, Err(refusal));
-        }
-        let until = now + poll.wait;
-        self.park(request, poll, until, dispatcher, shared);
-    }
-
-    /// Is refused if the poll's id still holds messages, as it may from an earlier leader.
-    pub(in crate::topic_leader) fn abandon_poll(
-        &mut self,
-        request: PollRequest,
-        dispatcher: &mut Dispatcher,
-        shared: &mut Shared<'_>,
-        now: Monotonic,
-    ) {
-        self.end_request(&request, dispatcher, shared, now);
-        let result = match shared.topic.state.channel_by_name(&request.channel) {
-            Some(channel) if holds_messages(request.name, channel, dispatcher) => Err(repeated_poll()),
-            _ => Ok(Answer::Polled(Vec::new())),
-        };
-        shared.outputs.answer(request.asker, result);
-    }
-
-    /// Returns all that a request has got, because its node has had no answer, or cannot pass that on.
-    fn end_request(
-        &mut self,
-        request: &PollRequest,
-        dispatcher: &mut Dispatcher,
-        shared: &mut Shared<'_>,
-        now: Monotonic,
-    ) {
-        self.gather(dispatcher, shared, now);
-        if let Some(parked) = self.polls.remove(request.consumer()) {
-            unpark(&parked, dispatcher, shared, now);
-        }
-        let Some(channel) = shared.topic.state.channel_by_name(&request.channel) else {
-            return;
-        };
-        let id = channel.incarnation();
-        let Some(served) = dispatcher.channels().get(id) else {
-            return;
-        };
-        let mut tokens = Vec::new();
-        for seq in served.polled.received_by(request.name.poll) {
-            if served.polled.holding(seq).and_then(|holding| holding.request) == Some(request.name.request) {
-                tokens.extend(served.in_flight.get(&seq).map(|held| held.token(id, seq)));
-            }
-        }
-        give_back(tokens, dispatcher, shared, now);
-    }
-
-    fn park(
-        &mut self,
-        request: PollRequest,
-        poll: Poll,
-        until: Monotonic,
-        dispatcher: &mut Dispatcher,
-        shared: &mut Shared<'_>,
-    ) {
-        let channel = match readable_channel(&request, dispatcher, shared) {
-            Ok(channel) => channel,
-            Err(refusal) => return shared.outputs.answer(request.asker, Err(refusal)),
-        };
-        let id = request.consumer();
-        let parked = Parked {
-            request,
-            poll,
-            channel: channel.incarnation(),
-            until,
-            deliveries: Vec::new(),
-            is_full: false,
-            proposed: None,
-        };
-        let options = SubscriptionOptions {
-            client: Arc::new(parked.poll.client.clone()),
-            msg_timeout: parked.poll.lease,
-            nearness: None,
-        };
-        let takes_offers = parked.is_logged(channel);
-        let consumer = Consumer::new(options, Recipient::Parked { takes_offers }, parked.poll.count, 0);
-        dispatcher.add_consumer(parked.channel, id, consumer.with_unwritten(Some(0)), shared);
-        if parked.poll.wait.is_zero() {
-            dispatcher.close_poll(id);
-        }
-        self.polls.deadlines.insert((until, id));
-        self.polls.by_id.insert(id, parked);
-    }
-
-    /// Gives the polls what was delivered to them, and returns what they do not take.
-    fn gather(&mut self, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
-        loop {
-            let mut refused = Vec::new();
-            for (id, delivery) in dispatcher.take_deliveries_to_polls() {
-                let Some(parked) = self.polls.by_id.get_mut(&id) else {
-                    refused.push(delivery.token);
-                    continue;
-                };
-                self.polls.awake.insert(id);
-                parked.is_full = parked.is_full || !parked.poll.takes(&parked.deliveries, &delivery);
-                if parked.is_full {
-                    dispatcher.close_poll(id);
-                    refused.push(delivery.token);
-                } else {
-                    parked.deliveries.push(delivery);
-                }
-            }
-            if refused.is_empty() {
-                return;
-            }
-            // Other polls may get them. Each round closes one at least.
-            give_back(refused, dispatcher, shared, now);
-        }
-    }
-
-    /// Answers the polls that are ready, and asks for a batch for those that need one.
-    pub(in crate::topic_leader) fn step_polls(
-        &mut self,
-        dispatcher: &mut Dispatcher,
-        shared: &mut Shared<'_>,
-        now: Monotonic,
-    ) {
-        self.gather(dispatcher, shared, now);
-        self.polls.wake_due(now);
-        let mut looked_at = BTreeSet::new();
-        // A poll that ends can wake others, by the messages that it returns.
-        while let Some(id) = self.polls.awake.pop_first() {
-            let Some(parked) = self.polls.by_id.get(&id) else {
-                continue;
-            };
-            match self.next_for(parked, dispatcher, shared, now) {
-                Next::Sleep => {}
-                Next::Wait => _ = looked_at.insert(id),
-                Next::WaitForBatch => {
-                    shared.pipeline.want_batch();
-                    looked_at.insert(id);
-                }
-                Next::Lease => self.lease_and_answer(id, dispatcher, shared, now),
-                Next::End(result) => {
-                    if let Some(parked) = self.polls.remove(id) {
-                        unpark(&parked, dispatcher, shared, now);
-                        let answer = result.map(|()| Answer::Polled(Vec::new()));
-                        shared.outputs.answer(parked.request.asker, answer);
-                    }
-                }
-            }
-            self.gather(dispatcher, shared, now);
-        }
-        self.polls.awake = looked_at;
-    }
-
-    fn next_for(&self, parked: &Parked, dispatcher: &Dispatcher, shared: &Shared<'_>, now: Monotonic) -> Next {
-        let channel = match readable_channel(&parked.request, dispatcher, shared) {
-            Ok(channel) => channel,
-            Err(refusal) => return Next::End(Err(refusal)),
-        };
-        let is_given_up = self.unanswered.contains(parked.channel, parked.request.name.poll);
-        // A seek makes its channel anew.
-        if is_given_up || channel.incarnation() != parked.channel {
-            return Next::End(Ok(()));
-        }
-        let served = dispatcher.channels().get(parked.channel);
-        if !served.is_some_and(|served| served.consumers.can_reach(parked.request.consumer())) {
-            return Next::End(Err(unavailable("the leader has lost contact with this node")));
-        }
-        match &parked.proposed {
-            Some(proposed) if shared.pipeline.is_under_way(proposed.ticket) => Next::Wait,
-            Some(_) => Next::Lease,
-            None if parked.deliveries.is_empty() && !parked.is_full && now < parked.until => Next::Sleep,
-            None if !parked.deliveries.is_empty() && parked.is_logged(channel) => Next::WaitForBatch,
-            // Without an entry, an answer is true only if this node still leads, and knows who holds what.
-            None if !shared.context.is_confirmed || dispatcher.awaits_claims() => Next::Wait,
-            None if parked.deliveries.is_empty() => Next::End(Ok(())),
-            None => Next::Lease,
-        }
-    }
-
-    /// A poll whose deliveries and offers have all come to nothing is parked again.
-    fn lease_and_answer(
-        &mut self,
-        id: ConsumerId,
-        dispatcher: &mut Dispatcher,
-        shared: &mut Shared<'_>,
-        now: Monotonic,
-    ) {
-        let Some(mut parked) = self.polls.remove(id) else {
-            return;
-        };
-        let messages = begin_leases(&mut parked, dispatcher, shared, now);
-        self.renew_deadline(parked.channel, dispatcher);
-        self.stalls.plan(self.http_deadlines.first().is_some(), now);
-        unpark(&parked, dispatcher, shared, now);
-        if messages.is_empty() && now < parked.until {
-            return self.park(parked.request, parked.poll, parked.until, dispatcher, shared);
-        }
-        shared
-            .outputs
-            .answer(parked.request.asker, Ok(Answer::Polled(messages)));
-    }
-}
-
-/// The channel, unless the request is refused.
-fn readable_channel<'a>(
-    request: &PollRequest,
-    dispatcher: &Dispatcher,
-    shared: &Shared<'a>,
-) -> Result<&'a Channel, Error> {
-    let channel = shared.topic.state.channel_by_name(&request.channel);
-    let channel = channel.ok_or_else(no_channel)?;
-    check_http_receive(channel)?;
-    if holds_messages(request.name, channel, dispatcher) {
-        return Err(repeated_poll());
-    }
-    Ok(channel)
-}
-
-fn holds_messages(name: PollName, channel: &Channel, dispatcher: &Dispatcher) -> bool {
-    let served = dispatcher.channels().get(channel.incarnation());
-    served.is_some_and(|served| served.polled.received_by(name.poll).next().is_some())
-}
-
-/// Takes a poll out of its channel. The deliveries that it still has go back without an attempt.
-fn unpark(parked: &Parked, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
-    let id = parked.request.consumer();
-    dispatcher.close_poll(id);
-    end_unused_leases(parked, dispatcher, shared);
-    let tokens = parked.deliveries.iter().map(|delivery| delivery.token);
-    give_back(tokens.collect(), dispatcher, shared, now);
-    let left = dispatcher.channels_mut().detach(id);
-    // A lone attempt may have waited for this poll's worker.
-    if left.is_some_and(|(_, served)| served.consumers.reserved_name().is_some()) {
-        dispatcher.dispatch(parked.channel, shared);
-    }
-}
-
-fn give_back(tokens: Vec<DeliveryToken>, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
-    let outcome = LeaseOutcome::Returned;
-    let events = Vec::from_iter(tokens.into_iter().map(|token| LeaseEvent { token, outcome }));
-    lease_events(&events, dispatcher, shared, now);
 }

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use nsquorum_api::Id;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::FeatureLevel;
-use nsquorum_topic::{ChannelIncarnation, Event, Lease, LeaseChange, LogTime};
+use nsquorum_topic::{ChannelIncarnation, Event, Lease, LeaseChange};
 
 use super::Consumers;
 use super::lease_events::end_logged_lease;
 use super::logged_leases::lease_of;
-use super::parked_polls::Parked;
+use super::parked_polls::{Parked, ProposedLeases};
 use crate::consuming::leases::DeliveryToken;
 use crate::consuming::poll::Polled;
 use crate::topic_leader::delivery::{ConsumerId, Dispatcher, LeaseTerms};
@@ -23,14 +23,6 @@ use crate::topic_shared::topic_context::TopicContext;
 
 /// A batch with so many leases of held messages takes no further poll's. They are about half a MiB.
 const HELD_PER_BATCH_MAX: usize = 4096;
-
-/// The leases of one poll in a batch.
-#[derive(Debug)]
-pub(super) struct ProposedLeases {
-    pub(super) ticket: u64,
-    tokens: Vec<DeliveryToken>,
-    latest_end: LogTime,
-}
 
 impl Consumers {
     /// The events for a batch that is about to leave. Their polls take no other deliveries from now on.
