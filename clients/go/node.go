@@ -33,8 +33,8 @@ type node struct {
 	isLoggedAsForeign atomic.Bool
 	// It has an element for each connection that is being opened.
 	connecting chan struct{}
-	// Hands a connection to a call that waits for one.
-	freed chan *connection
+	// Wakes a call that waits for a connection. It is buffered for a call that is only about to wait.
+	freed chan struct{}
 
 	mu       sync.Mutex
 	idle     []*connection
@@ -45,7 +45,8 @@ type node struct {
 
 func newNode(authority, host string) *node {
 	connecting := make(chan struct{}, connectingMax)
-	return &node{authority: authority, host: host, connecting: connecting, freed: make(chan *connection)}
+	freed := make(chan struct{}, idleConnectionsMax)
+	return &node{authority: authority, host: host, connecting: connecting, freed: freed}
 }
 
 // send makes exactly one attempt, and follows no redirect.
@@ -78,18 +79,19 @@ func (n *node) connection(ctx context.Context, silenceMax time.Duration) (*conne
 	giveUpAt := time.Now().Add(silenceMax)
 	waiting, cancel := context.WithDeadline(ctx, giveUpAt)
 	defer cancel()
-	select {
-	case conn := <-n.freed:
-		return conn, nil
-	case <-waiting.Done():
-		return nil, waiting.Err()
-	case n.connecting <- struct{}{}:
+	for {
+		select {
+		case <-n.freed:
+			if conn := n.takeIdle(); conn != nil {
+				return conn, nil
+			}
+		case <-waiting.Done():
+			return nil, waiting.Err()
+		case n.connecting <- struct{}{}:
+			defer func() { <-n.connecting }()
+			return n.connect(ctx, time.Until(giveUpAt))
+		}
 	}
-	defer func() { <-n.connecting }()
-	if conn := n.takeIdle(); conn != nil {
-		return conn, nil
-	}
-	return n.connect(ctx, time.Until(giveUpAt))
 }
 
 func (n *node) connect(ctx context.Context, silenceMax time.Duration) (*connection, error) {
@@ -185,11 +187,6 @@ func (n *node) takeIdle() *connection {
 }
 
 func (n *node) keepIdle(conn *connection) bool {
-	select {
-	case n.freed <- conn:
-		return true
-	default:
-	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.isClosed || len(n.idle) >= idleConnectionsMax {
@@ -197,6 +194,10 @@ func (n *node) keepIdle(conn *connection) bool {
 	}
 	conn.idleSince = time.Now()
 	n.idle = append(n.idle, conn)
+	select {
+	case n.freed <- struct{}{}:
+	default:
+	}
 	return true
 }
 

@@ -63,3 +63,21 @@ class Network:
         finally:
             for direction in closed:
                 self.loop.call_soon_threadsafe(direction.set)
+
+
+class HeldHandshakes(Network):
+    """Accepts each connection, but passes none of its bytes on until `release`."""
+
+    def __init__(self, node):
+        # One event for each connection so far.
+        self.held = []
+        super().__init__([node], loss=0, seed=0)
+
+    async def connect(self, node, from_client, to_client):
+        released = asyncio.Event()
+        self.held.append(released)
+        await released.wait()
+        await super().connect(node, from_client, to_client)
+
+    def release(self, number):
+        self.loop.call_soon_threadsafe(self.held[number].set)

@@ -10,7 +10,7 @@ from typing import cast
 from ._http import Response, Send
 from ._outcomes import Unavailable
 from ._settings import Node
-from ._transport import CONNECTIONS_MAX, RESET_ON_CLOSE, Connection, Transport, is_readable
+from ._transport import CONNECTIONS_MAX, RESET_ON_CLOSE, Connection, Transport, Wakers, is_readable, registered
 
 # Not `wait_for`, which can swallow a cancellation before Python 3.12.
 if sys.version_info >= (3, 11):
@@ -22,6 +22,12 @@ else:
 UPLOAD_CHECK_S = 1
 # Gives the loop one more turn to read: it may have been blocked while the answer arrived.
 LAST_LOOK_S = 0.01
+
+
+async def wait_at_most(event: asyncio.Event, limit_s: float) -> None:
+    with contextlib.suppress(asyncio.TimeoutError):
+        async with timeout(limit_s):
+            await event.wait()
 
 
 class AsyncConnection(Connection, asyncio.Protocol):
@@ -141,6 +147,14 @@ class AsyncTransport(Transport):
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
+
+    def _caller(self) -> object:
+        return asyncio.current_task()
+
+    async def _sleep_until_woken(self, wakers: Wakers, limit_s: float) -> None:
+        woken = asyncio.Event()
+        with registered(wakers, woken.set):
+            await wait_at_most(woken, limit_s)
 
     async def _resolve(self, node: Node, limit_s: float) -> list[str]:
         async with timeout(limit_s):

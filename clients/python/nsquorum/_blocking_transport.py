@@ -4,12 +4,13 @@ import contextlib
 import os
 import socket
 import ssl
+import threading
 import time
 from collections.abc import Coroutine
 
 from ._http import Response, Send, T
 from ._settings import Node
-from ._transport import RESET_ON_CLOSE, Connection, Transport, is_readable, time_left
+from ._transport import RESET_ON_CLOSE, Connection, Transport, Wakers, is_readable, registered, time_left
 
 READ_BYTES = 64 << 10
 WRITE_BYTES = 256 << 10
@@ -63,6 +64,16 @@ class BlockingConnection(Connection):
 class BlockingTransport(Transport):
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
+
+    def _caller(self) -> object:
+        return threading.get_ident()
+
+    async def _sleep_until_woken(self, wakers: Wakers, limit_s: float) -> None:
+        # Releasing a lock never blocks, whereas `Event.set` can wait for an interrupted thread.
+        asleep = threading.Lock()
+        asleep.acquire()
+        with registered(wakers, asleep.release):
+            asleep.acquire(timeout=limit_s)
 
     async def _resolve(self, node: Node, limit_s: float) -> list[str]:
         """Only the system's resolver bounds the time."""

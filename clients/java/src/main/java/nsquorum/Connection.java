@@ -56,8 +56,9 @@ final class Connection {
         socket.setTcpNoDelay(true);
         // After a plain close, the system goes on sending an abandoned request. By then its id may be forgotten.
         socket.setSoLinger(true, 0);
-        socket.setSoTimeout(limits.silenceMaxMs());
-        socket.connect(new InetSocketAddress(address, node.port()), (int) Math.max(1, timeoutMs));
+        int limitMs = (int) Math.max(1, timeoutMs);
+        socket.setSoTimeout(limitMs);
+        socket.connect(new InetSocketAddress(address, node.port()), limitMs);
         if (node.tls() == null) {
             http.bind(socket);
             return;

@@ -1,6 +1,7 @@
 package nsquorum;
 
 import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.net.InetAddress;
 import java.net.SocketTimeoutException;
 import java.util.ArrayList;
@@ -8,6 +9,11 @@ import java.util.Collections;
 import java.util.Deque;
 import java.util.List;
 import java.util.concurrent.LinkedBlockingDeque;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Predicate;
 import javax.net.ssl.SSLException;
 import org.apache.hc.core5.http.ClassicHttpRequest;
@@ -16,6 +22,8 @@ import org.apache.hc.core5.http.HttpException;
 /** Sends single requests over the connections to one server's name, which may have several addresses. */
 final class Pool {
     private static final int IDLE_MAX = 256;
+    // A stall lets calls pile up, and a handshake for each of them would prolong it.
+    private static final int CONNECTING_MAX = 4;
     // Above the nodes' --publish-timeout of 5 s: a node cannot drop the publish of a client that has left.
     private static final long SILENCE_MAX_MS = 6000;
     // A large request gets more time, because its bytes still travel after the system has taken them.
@@ -24,6 +32,10 @@ final class Pool {
     private final Node node;
     private final Watchdog watchdog;
     private final Deque<Connection> idle = new LinkedBlockingDeque<>(IDLE_MAX);
+    private final Semaphore slots = new Semaphore(CONNECTING_MAX);
+    // Not a monitor, because a virtual thread that waits on one blocks its carrier.
+    private final Lock lock = new ReentrantLock();
+    private final Condition freed = lock.newCondition();
     private volatile InetAddress lastFailed;
 
     Pool(Node node, Watchdog watchdog) {
@@ -52,7 +64,9 @@ final class Pool {
             boolean hasTimedOut = connection.hasTimedOut(error);
             throw Failure.ofSilence(hasTimedOut ? new SocketTimeoutException("timed out") : error, true);
         } finally {
-            if (!isKept) {
+            if (isKept) {
+                wakeOne();
+            } else {
                 connection.close();
             }
         }
@@ -73,17 +87,53 @@ final class Pool {
     }
 
     private Connection take(Connection.Limits limits) throws IOException {
-        for (Connection connection = idle.poll(); connection != null; connection = idle.poll()) {
+        long connectBy = Math.min(limits.deadline(), Time.now() + limits.silenceMaxMs());
+        for (var connection = idleOrSlot(connectBy); connection != null; connection = idleOrSlot(connectBy)) {
             if (connection.resume(limits)) {
                 return connection;
             }
             connection.close();
         }
-        return connect(limits);
+        try {
+            return connect(limits, connectBy);
+        } finally {
+            slots.release();
+            wakeOne();
+        }
     }
 
-    private Connection connect(Connection.Limits limits) throws IOException {
-        long connectBy = Math.min(limits.deadline(), Time.now() + limits.silenceMaxMs());
+    /** Waits for an idle connection. Returns null if it has taken a slot for opening one instead. */
+    private Connection idleOrSlot(long connectBy) throws IOException {
+        lock.lock();
+        try {
+            while (true) {
+                Connection connection = idle.poll();
+                if (connection != null || slots.tryAcquire()) {
+                    return connection;
+                }
+                if (Time.now() >= connectBy) {
+                    throw new SocketTimeoutException("timed out");
+                }
+                freed.await(connectBy - Time.now(), TimeUnit.MILLISECONDS);
+            }
+        } catch (InterruptedException interrupt) {
+            Thread.currentThread().interrupt();
+            throw new InterruptedIOException("interrupted while waiting for a connection");
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    private void wakeOne() {
+        lock.lock();
+        try {
+            freed.signal();
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    private Connection connect(Connection.Limits limits, long connectBy) throws IOException {
         List<InetAddress> addresses = new ArrayList<>(List.of(InetAddress.getAllByName(node.host())));
         Collections.rotate(addresses, -(addresses.indexOf(lastFailed) + 1));
         for (int tried = 0; ; tried++) {
