@@ -52,7 +52,8 @@ def distant_worker(driver, cluster, topic, concurrency=CONCURRENCY, **options):
 
 def warm_up(proxy, cluster, topic, unfinished=()):
     def asks_for_a_batch():
-        cluster.publish(topic, "quick")
+        # A waiting poll shows the round trip only if its answer is full.
+        cluster.publish(topic, *["quick"] * 2 * CONCURRENCY)
         cluster.until_states(topic, *unfinished)
         return min(map(asked, open_polls(proxy)), default=0) >= BATCH
 

@@ -111,6 +111,27 @@ class Rounds(unittest.TestCase):
         self.assertEqual([request.path for request in proxy.requests if not request.is_poll()], [])
 
     @with_each_library
+    def test_a_poll_waits_for_a_quick_handler_and_its_own_wait_is_no_round_trip(self, driver, cluster):
+        def only_waiting_polls():
+            """A busy machine can make any handler slow."""
+            topic = cluster.new_topic()
+            proxy = Proxy(cluster, "/")
+            worker = driver.client(**proxy.settings("billing")).worker(topic, lease=600, concurrency=2)
+            for _ in range(2):
+                cluster.publish(topic, "quick")
+                cluster.until_states(topic)
+            cluster.publish(topic, "last")
+            last = worker.take()
+            wait_for("a poll beside the handler", lambda: any(not request.answer for request in proxy.requests))
+            requests = list(proxy.requests)
+            worker.stop_after(last)
+            return all(request.headers["X-NSQ-Wait"] for request in requests) and requests
+
+        requests = wait_for("a worker with one request a round", only_waiting_polls)
+        # No answer was full, so the worker knows no round trip, and fetches nothing ahead.
+        self.assertEqual(max(int(request.query()["count"]) for request in requests), 2)
+
+    @with_each_library
     def test_only_a_finish_whose_lease_outlasts_the_wait_goes_with_a_waiting_poll(self, driver, cluster):
         for action, lease in [("fail", 600), ("finish", 3)]:
             topic = cluster.new_topic(SLOW_RETRIES)

@@ -37,6 +37,8 @@ EXTENSIONS_PER_LEASE = 3
 EXTENSION_PAUSE_S = 1
 # With it, no item of a request refuses or delays another one.
 EACH_ITEM = {"X-NSQ-Each-Item": "true"}
+# With it, a request with items waits for messages too.
+WAIT = {"X-NSQ-Wait": "true"}
 
 
 class Channel:
@@ -71,8 +73,9 @@ class Channel:
     def _call(self, timeout_s: float) -> Call:
         return Call(self.cluster, self.transport, self._budget, time.monotonic() + timeout_s, contact=self.contact)
 
-    def _poll_request(self, count: int, body: bytes = b"", wait_s: float = 0) -> Request:
-        return Request("/receive", self._poll_query | {"count": str(count)}, body, EACH_ITEM, wait_s)
+    def _poll_request(self, count: int, body: bytes, waits: bool) -> Request:
+        request = Request("/receive", self._poll_query | {"count": str(count)}, body, EACH_ITEM)
+        return replace(request, headers=EACH_ITEM | WAIT, wait_s=self._poll_s) if waits else request
 
     def _settle_request(self, items: list[dict[str, str]]) -> Request:
         return Request("/settle", self._query, body_of(items), EACH_ITEM)
@@ -80,18 +83,26 @@ class Channel:
     async def receive(self, count: int, is_ahead: Callable[[], bool], is_stopping: Callable[[], bool]) -> list[Message]:
         """Outlasts any outage, until the worker stops."""
         call = replace(self._call(math.inf), is_ahead=is_ahead, may_retry=lambda: not is_stopping())
-        request = self._poll_request(count, wait_s=self._poll_s)
+        request = self._poll_request(count, b"", waits=True)
         try:
             return await call.ask(request, lambda answer: self._read_poll(answer, call))
         except Unavailable:
             return []
 
+    def may_wait_with(self, settlements: list[Settlement]) -> bool:
+        """Only the waiting poll's answer confirms them, so they must be safe to repeat, and need no extension."""
+        answered_by = time.monotonic() + self._poll_s
+        return self.takes_results_with_polls and all(
+            settlement.action == "finish" and answered_by <= settlement.job.message._lease.extend_at < math.inf
+            for settlement in settlements
+        )
+
     async def settle_and_receive(
-        self, settlements: list[Settlement], count: int, is_ahead: Callable[[], bool]
+        self, settlements: list[Settlement], count: int, is_ahead: Callable[[], bool], waits: bool
     ) -> list[Message]:
-        """Does not wait for messages. If its one try fails, it only settles."""
+        """If its one try fails, it only settles."""
         call = replace(self._call(SETTLE_TIMEOUT_S), is_ahead=is_ahead, may_retry=lambda: False)
-        request = self._poll_request(count, body_of([item_of(settlement) for settlement in settlements]))
+        request = self._poll_request(count, body_of([item_of(settlement) for settlement in settlements]), waits)
         try:
             notes, messages = await call.ask(
                 request, lambda answer: (read_notes(answer, len(settlements)), self._read_poll(answer, call))
@@ -100,7 +111,10 @@ class Channel:
             self.takes_results_with_polls = False
             await self.settle(settlements)
             return []
-        self._note_settled(call, settlements, notes)
+        # Any other answer may have waited for messages.
+        if not waits or len(messages) == count:
+            self.pace.note_round_trip(time.monotonic() - call.tried_at)
+        self._log_notes(settlements, notes)
         return messages
 
     def _read_poll(self, answer: Any, call: Call) -> list[Message]:
@@ -139,7 +153,8 @@ class Channel:
         request = self._settle_request([item_of(settlement) for settlement in settlements])
         try:
             notes = await call.ask(request, lambda answer: read_notes(answer, len(settlements)))
-            self._note_settled(call, settlements, notes)
+            self.pace.note_round_trip(time.monotonic() - call.tried_at)
+            self._log_notes(settlements, notes)
         except Error as error:
             log.error("cannot settle %d messages of %s, which may repeat: %s", len(settlements), self.topic, error)
 
@@ -150,8 +165,7 @@ class Channel:
             with contextlib.suppress(Error):
                 await call.ask(self._settle_request([]), lambda answer: read_notes(answer, 0))
 
-    def _note_settled(self, call: Call, settlements: list[Settlement], notes: list[tuple[int, str]]) -> None:
-        self.pace.note_round_trip(time.monotonic() - call.tried_at)
+    def _log_notes(self, settlements: list[Settlement], notes: list[tuple[int, str]]) -> None:
         for place, text in notes:
             log.warning("message %s of %s: %s", settlements[place].job.message.id, self.topic, text)
 

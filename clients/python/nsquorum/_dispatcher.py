@@ -6,6 +6,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 
+from ._async_transport import wait_at_most
 from ._channel import ITEMS_MAX, Channel
 from ._handling import CANCELLED_BY_CLOSE, Handling
 from ._health import Health
@@ -37,6 +38,9 @@ class Dispatcher:
         self._reserved = 0
         self._changed = asyncio.Event()
         self._results: asyncio.Queue[Settlement] = asyncio.Queue()
+        # While no waiting poll is open, results are kept for the next one.
+        self._is_between_polls = False
+        self._kept: list[Settlement] = []
         self._has_begun = False
         self._is_stopping = False
         self._has_ended = False
@@ -62,7 +66,7 @@ class Dispatcher:
             # A job of its own, so that the worker ends only after both this settlement and the handler.
             given_back = Job(job.message)
             self._held.add(given_back)
-            self._results.put_nowait(Settlement(given_back, "later", CANCELLED_BY_CLOSE, self._channel.lease_s))
+            self._submit(Settlement(given_back, "later", CANCELLED_BY_CLOSE, self._channel.lease_s))
         return len(jobs)
 
     def health(self) -> Health:
@@ -115,18 +119,54 @@ class Dispatcher:
     async def _receive(self) -> None:
         try:
             while not self._is_stopping:
-                count = min(self._room(), ITEMS_MAX)
+                finishes = self._kept[:ITEMS_MAX] if self._channel.may_wait_with(self._kept) else []
+                count = min(self._room() + len(finishes), ITEMS_MAX)
                 if count > 0:
-                    await self._poll(count, [])
+                    del self._kept[: len(finishes)]
+                    await self._waiting_poll(count, finishes)
                 else:
+                    self._send_kept()
                     await self._until_changed()
         except Refused as refusal:
             self.fatal = refusal
+        self._is_between_polls = False
+        self._send_kept()
         while self._held:
             await self._until_changed()
         await self._channel.report_unanswered()
 
-    async def _poll(self, count: int, settlements: list[Settlement]) -> None:
+    async def _waiting_poll(self, count: int, finishes: list[Settlement]) -> None:
+        self._is_between_polls = False
+        self._send_kept()
+        received = await self._poll(count, finishes, waits=True)
+        self._is_between_polls = True
+        # After a full answer more messages may wait, so the next poll goes at once.
+        if received < count:
+            await self._gather(received)
+
+    async def _gather(self, count: int) -> None:
+        """Waits a moment for so many results, if the handlers are quick."""
+        deadline = time.monotonic() + self._channel.pace.gather_s()
+        while len(self._kept) < count and time.monotonic() < deadline:
+            self._changed.clear()
+            await wait_at_most(self._changed, deadline - time.monotonic())
+
+    def _submit(self, settlement: Settlement) -> None:
+        if self._is_between_polls:
+            self._kept.append(settlement)
+            self._changed.set()
+        else:
+            self._results.put_nowait(settlement)
+
+    def _send_kept(self) -> None:
+        """Sends the kept results in a request that does not wait."""
+        for settlement in self._kept:
+            self._results.put_nowait(settlement)
+        self._kept.clear()
+
+    async def _poll(self, count: int, settlements: list[Settlement], waits: bool) -> int:
+        """Returns the number of messages."""
+
         def is_ahead() -> bool:
             asked_by_others = self._asked - count
             return len(self._running) + len(self._waiting) + asked_by_others >= self._concurrency
@@ -136,7 +176,7 @@ class Dispatcher:
         self._reserved += reserved
         try:
             if settlements:
-                messages = await self._channel.settle_and_receive(settlements, count, is_ahead)
+                messages = await self._channel.settle_and_receive(settlements, count, is_ahead, waits)
             else:
                 messages = await self._channel.receive(count, is_ahead, lambda: self._is_stopping)
         finally:
@@ -145,6 +185,7 @@ class Dispatcher:
         self._release(settlements)
         for message in messages:
             self._take(message)
+        return len(messages)
 
     def _take(self, message: Message) -> None:
         identity = identity_of(message)
@@ -171,7 +212,7 @@ class Dispatcher:
     def _return_waiting(self) -> None:
         """Those that have waited too long, or all if the worker ends."""
         while self._waiting and (self._is_ending() or time.monotonic() >= self._waiting[0].arrived_at + WAIT_MAX_S):
-            self._results.put_nowait(Settlement(self._waiting.popleft(), "return"))
+            self._submit(Settlement(self._waiting.popleft(), "return"))
             self._channel.pace.note_stall(self._concurrency)
 
     async def _handle(self, job: Job) -> None:
@@ -185,7 +226,7 @@ class Dispatcher:
         if job.is_given_back:
             self._release([settlement])
         else:
-            self._results.put_nowait(settlement)
+            self._submit(settlement)
         if self._handling.fatal:
             self.fatal = self._handling.fatal
             self.stop()
@@ -206,7 +247,7 @@ class Dispatcher:
                 settlements.append(self._results.get_nowait())
             count = min(self._room() + len(settlements), ITEMS_MAX)
             if count > 0 and self._may_receive_with(settlements):
-                await self._poll(count, settlements)
+                await self._poll(count, settlements, waits=False)
             else:
                 await self._channel.settle(settlements)
                 self._release(settlements)

@@ -7,6 +7,8 @@ ROUND_TRIPS_AHEAD = 2
 ROUND_TRIP_MAX_S = 0.05
 # A coarse clock measures 0.
 HANDLER_MIN_S = 1e-6
+# How long the next poll waits for quick handlers, so that their finishes need no request of their own.
+GATHER_MAX_S = 0.005
 
 
 class Pace:
@@ -21,6 +23,9 @@ class Pace:
         if concurrency == 1 or not self.is_allowed or not self._handler_s:
             return 0
         return min(AHEAD_MAX, int(concurrency * ROUND_TRIPS_AHEAD * self._round_trip_s / self._handler_s))
+
+    def gather_s(self) -> float:
+        return GATHER_MAX_S if self._handler_s < GATHER_MAX_S else 0
 
     def note_round_trip(self, took_s: float) -> None:
         self._round_trip_s = min(took_s, ROUND_TRIP_MAX_S)

@@ -42,20 +42,25 @@ final class Channel {
     List<Delivery> receive(Places.Poll poll, BooleanSupplier isStopping) {
         var call = new Call(cluster, budget, contact, Time.NEVER, isStopping);
         try {
-            return call.ask(receiveRequest(poll, new byte[0], pollMs), answer -> readPolled(answer, List.of()));
+            return call.ask(receiveRequest(poll), answer -> readPolled(answer, poll));
         } catch (Unavailable stopped) {
             return List.of();
         }
     }
 
-    /** Does not wait for messages. If its one attempt fails, it only settles, so that no result depends on a poll. */
-    List<Delivery> settleAndReceive(List<Settlement> settlements, Places.Poll poll) {
-        Request request = receiveRequest(poll, body(items(settlements)), 0);
+    /** Only the waiting poll's answer confirms its results, so they must be safe to repeat, and need no extension. */
+    boolean mayWaitWith(Settlement settlement) {
+        boolean isFinish = settlement.action() == Settlement.Action.FINISH;
+        return isFinish && !resultsTravelAlone && settlement.job().lease().lastsWithoutExtension(pollMs);
+    }
+
+    /** If its one attempt fails, it only settles, so that no result depends on a poll. */
+    List<Delivery> settleAndReceive(Places.Poll poll) {
         try {
-            return within(SETTLE_TIMEOUT_MS).askOnce(request, answer -> readPolled(answer, settlements));
+            return within(SETTLE_TIMEOUT_MS).askOnce(receiveRequest(poll), answer -> readPolled(answer, poll));
         } catch (QueueException error) {
             resultsTravelAlone = true;
-            settle(settlements);
+            settle(poll.settlements());
             return List.of();
         }
     }
@@ -64,7 +69,10 @@ final class Channel {
         Call call = within(SETTLE_TIMEOUT_MS);
         Request request = settleRequest(items(settlements));
         try {
-            call.ask(request, answer -> readSettled(answer, Json.parse(answer.text()), settlements));
+            pace.noteRoundTrip(call.ask(request, answer -> {
+                readSettled(Json.parse(answer.text()), settlements);
+                return answer.roundTripNs();
+            }));
         } catch (QueueException error) {
             Log.error(error, "cannot settle %d messages of %s, which may repeat", settlements.size(), topic);
         }
@@ -100,7 +108,7 @@ final class Channel {
         return Call.within(timeoutMs, cluster, budget, contact);
     }
 
-    private Request receiveRequest(Places.Poll poll, byte[] body, long waitMs) {
+    private Request receiveRequest(Places.Poll poll) {
         Map<String, String> query = Map.of(
                 "topic", topic,
                 "channel", settings.channel(),
@@ -108,7 +116,11 @@ final class Channel {
                 "wait", pollMs + "ms",
                 "lease", settings.leaseMs() + "ms",
                 "client_id", settings.clientId());
-        var request = new Request("/receive", query, EACH_ITEM, body, waitMs);
+        byte[] body = poll.settlements().isEmpty() ? new byte[0] : body(items(poll.settlements()));
+        var request = new Request("/receive", query, EACH_ITEM, body, poll.waits() ? pollMs : 0);
+        if (poll.waits()) {
+            request = request.withHeader("X-NSQ-Wait", "true");
+        }
         // The node then hands over no last attempt, which a crash would turn into a dead letter that never ran.
         return poll.isAhead() ? request.withHeader("X-NSQ-Ahead", "true") : request;
     }
@@ -127,14 +139,18 @@ final class Channel {
         return ("{\"items\":" + array + "}").getBytes(StandardCharsets.UTF_8);
     }
 
-    private List<Delivery> readPolled(Call.Answer answer, List<Settlement> settlements) {
+    private List<Delivery> readPolled(Call.Answer answer, Places.Poll poll) {
         Json fields = LongBodies.parse(answer.text());
         // The leases may have run since the request, while the answer waited for the network or a paused JVM.
         List<Delivery> deliveries = fields.objects("messages").stream()
                 .map(message -> Delivery.read(message, answer.node(), answer.askedAt(), settings.leaseMs()))
                 .toList();
-        if (!settlements.isEmpty()) {
-            readSettled(answer, fields, settlements);
+        if (!poll.settlements().isEmpty()) {
+            readSettled(fields, poll.settlements());
+            // Any other answer may have waited for messages.
+            if (!poll.waits() || deliveries.size() == poll.count()) {
+                pace.noteRoundTrip(answer.roundTripNs());
+            }
         }
         resultsTravelAlone = false;
         // Also an empty answer decides, or the worker would spin on a last attempt that it may not fetch ahead.
@@ -142,14 +158,13 @@ final class Channel {
         return deliveries;
     }
 
-    private List<String> readSettled(Call.Answer answer, Json fields, List<Settlement> settlements) {
-        List<String> results = fields.texts("results", settlements.size());
-        pace.noteRoundTrip(answer.roundTripNs());
+    private void readSettled(Json fields, List<Settlement> settlements) {
+        // Throws unless each item has a result.
+        fields.texts("results", settlements.size());
         for (Json note : fields.objects("notes")) {
             String id = settlements.get(note.count("item")).job().delivery.id();
             Log.warning("message %s of %s: %s", id, topic, note.text("text"));
         }
-        return results;
     }
 
     /** A lost lease gets 0. */

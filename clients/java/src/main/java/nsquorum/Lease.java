@@ -37,6 +37,10 @@ final class Lease {
         return grantedMs > 0 && askedAt.ageMs() >= periodMs(lengthMs);
     }
 
+    synchronized boolean lastsWithoutExtension(long durationMs) {
+        return grantedMs > 0 && askedAt.ageMs() + durationMs < periodMs(lengthMs);
+    }
+
     /** An extension that gets no answer is due again, even after the lease's end: a new leader may hold the lease. */
     synchronized JsonObject askForExtension() {
         askedAt = Moment.now();

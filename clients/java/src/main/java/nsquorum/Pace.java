@@ -6,6 +6,8 @@ final class Pace {
     private static final int AHEAD_MAX = 200;
     // A slower answer comes from a node in trouble, which is no reason to take more.
     private static final long ROUND_TRIP_MAX_NS = 50_000_000;
+    // How long the next poll waits for quick handlers, so that their finishes need no request of their own.
+    private static final long GATHER_MAX_NS = 5_000_000;
 
     private final int concurrency;
     private boolean isAllowed;
@@ -22,6 +24,10 @@ final class Pace {
             return 0;
         }
         return Math.min(AHEAD_MAX, 2 * roundTripNs * concurrency / handlerNs);
+    }
+
+    synchronized long gatherNs() {
+        return handlerNs < GATHER_MAX_NS ? GATHER_MAX_NS : 0;
     }
 
     synchronized void noteAllowed(boolean isAllowed) {

@@ -8,6 +8,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Queue;
 import java.util.Set;
+import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
@@ -19,9 +20,9 @@ import java.util.function.Predicate;
 final class Places {
     /**
      * A request for {@code count} messages, of which {@code reservedCount} have a reserved place. It {@code isAhead}
-     * if no handler is free for its first message.
+     * if no handler is free for its first message. A worker has one poll at a time that {@code waits} for messages.
      */
-    record Poll(int count, int reservedCount, boolean isAhead) {}
+    record Poll(int count, int reservedCount, boolean isAhead, boolean waits, List<Settlement> settlements) {}
 
     // How often a waiting poller looks whether the worker stops.
     private static final long CHECK_MS = 100;
@@ -31,7 +32,7 @@ final class Places {
     private final int concurrency;
     private final Pace pace;
     private final BooleanSupplier isStopping;
-    private final Consumer<Settlement> returns;
+    private final Consumer<Settlement> results;
     private final Set<Job> jobs = new LinkedHashSet<>();
     private final Set<Job> running = new HashSet<>();
     // Has jobs only while all handlers run.
@@ -39,39 +40,78 @@ final class Places {
     private int reserved;
     // How many messages the open polls have asked for.
     private int asked;
+    // While no waiting poll is open, results are kept for the next one.
+    private boolean isBetweenPolls;
+    private final List<Settlement> kept = new ArrayList<>();
+    // How many results the next waiting poll waits for.
+    private int expectedResults;
 
-    /** {@code returns} gets the jobs that go back untried, and must not block. */
-    Places(int concurrency, Pace pace, BooleanSupplier isStopping, Consumer<Settlement> returns) {
+    /** {@code results} gets the results that go without the waiting poll, and must not block. */
+    Places(int concurrency, Pace pace, BooleanSupplier isStopping, Consumer<Settlement> results) {
         this.concurrency = concurrency;
         this.pace = pace;
         this.isStopping = isStopping;
-        this.returns = returns;
-    }
-
-    /** Waits for free places, and reserves them. Returns null once the worker stops. */
-    synchronized Poll awaitAndReserve() throws InterruptedException {
-        while (!isStopping.getAsBoolean()) {
-            Poll poll = reserve(0);
-            if (poll != null) {
-                return poll;
-            }
-            wait(CHECK_MS);
-        }
-        return null;
+        this.results = results;
     }
 
     /**
-     * Returns what a request may ask for that settles so many jobs, or null. Its messages take the places of these
+     * Waits for free places, or for finishes that free theirs, and returns the next waiting poll. Returns null once the
+     * worker stops.
+     */
+    synchronized Poll awaitAndReserve(Predicate<Settlement> mayWait) throws InterruptedException {
+        gather();
+        Poll poll = null;
+        while (!isStopping.getAsBoolean()) {
+            int finishCount = kept.stream().allMatch(mayWait) ? Math.min(kept.size(), Channel.ITEMS_MAX) : 0;
+            List<Settlement> finishes = kept.subList(0, finishCount);
+            poll = reserve(List.copyOf(finishes), true);
+            if (poll != null) {
+                finishes.clear();
+                break;
+            }
+            sendKept();
+            wait(CHECK_MS);
+        }
+        isBetweenPolls = false;
+        sendKept();
+        return poll;
+    }
+
+    /** Waits a moment for the results of the last poll's messages, if the handlers are quick. */
+    private void gather() throws InterruptedException {
+        long deadlineNs = System.nanoTime() + pace.gatherNs();
+        while (kept.size() < expectedResults && deadlineNs - System.nanoTime() > 0) {
+            TimeUnit.NANOSECONDS.timedWait(this, deadlineNs - System.nanoTime());
+        }
+    }
+
+    synchronized void submit(Settlement settlement) {
+        if (isBetweenPolls) {
+            kept.add(settlement);
+            notifyAll();
+        } else {
+            results.accept(settlement);
+        }
+    }
+
+    private void sendKept() {
+        kept.forEach(results);
+        kept.clear();
+    }
+
+    /**
+     * Returns what a request may ask for that settles these jobs, or null. Its messages take the places of these
      * jobs first, and the further places are reserved.
      */
-    synchronized Poll reserve(int settledCount) {
+    synchronized Poll reserve(List<Settlement> settlements, boolean waits) {
+        int settledCount = settlements.size();
         long room = concurrency + pace.ahead() - jobs.size() - reserved + settledCount;
         if (room <= 0) {
             return null;
         }
         int count = (int) Math.min(Channel.ITEMS_MAX, room);
         boolean isAhead = running.size() + waiting.size() + asked >= concurrency;
-        var poll = new Poll(count, Math.max(0, count - settledCount), isAhead);
+        var poll = new Poll(count, Math.max(0, count - settledCount), isAhead, waits, settlements);
         reserved += poll.reservedCount;
         asked += count;
         return poll;
@@ -81,10 +121,15 @@ final class Places {
      * Frees the places of a request, which are reserved or have settled jobs, and gives them to its deliveries.
      * Returns the jobs that begin at once.
      */
-    synchronized List<Job> refill(Poll poll, List<Settlement> settled, List<Delivery> deliveries) {
+    synchronized List<Job> refill(Poll poll, List<Delivery> deliveries) {
         reserved -= poll.reservedCount;
         asked -= poll.count;
-        release(settled);
+        if (poll.waits) {
+            isBetweenPolls = true;
+            // After a full answer more messages may wait, so the next poll goes at once.
+            expectedResults = deliveries.size() < poll.count ? deliveries.size() : 0;
+        }
+        release(poll.settlements);
         for (Delivery delivery : deliveries) {
             if (jobs.stream().noneMatch(job -> job.delivery.isSameMessage(delivery) && job.adopt(delivery))) {
                 var job = new Job(delivery);
@@ -120,7 +165,7 @@ final class Places {
     synchronized void returnStale() {
         while (!waiting.isEmpty() && (isStopping.getAsBoolean() || waiting.peek().ageMs() >= WAIT_MAX_MS)) {
             pace.noteStall();
-            returns.accept(waiting.remove().returnUnbegun());
+            submit(waiting.remove().returnUnbegun());
         }
     }
 

@@ -148,15 +148,17 @@ final class WorkerThreads {
     }
 
     private void receive() throws InterruptedException {
-        for (var poll = places.awaitAndReserve(); poll != null; poll = places.awaitAndReserve()) {
+        Predicate<Settlement> mayWait = channel::mayWaitWith;
+        for (var poll = places.awaitAndReserve(mayWait); poll != null; poll = places.awaitAndReserve(mayWait)) {
             List<Delivery> deliveries = List.of();
             try {
-                deliveries = channel.receive(poll, isStopping::get);
+                boolean hasFinishes = !poll.settlements().isEmpty();
+                deliveries = hasFinishes ? channel.settleAndReceive(poll) : channel.receive(poll, isStopping::get);
             } catch (Refused refusal) {
                 fatal.compareAndSet(null, refusal);
                 isStopping.set(true);
             }
-            begin(places.refill(poll, List.of(), deliveries));
+            begin(places.refill(poll, deliveries));
         }
         places.awaitNoJobs();
         channel.reportUnansweredPolls();
@@ -176,7 +178,7 @@ final class WorkerThreads {
             if (settlement.job().isGivenBack()) {
                 places.release(List.of(settlement));
             } else {
-                results.add(settlement);
+                places.submit(settlement);
             }
         }
     }
@@ -186,13 +188,12 @@ final class WorkerThreads {
             List<Settlement> settlements = new ArrayList<>();
             settlements.add(results.take());
             results.drainTo(settlements, Channel.ITEMS_MAX - 1);
-            Places.Poll poll = mayReceiveWith(settlements) ? places.reserve(settlements.size()) : null;
+            Places.Poll poll = mayReceiveWith(settlements) ? places.reserve(settlements, false) : null;
             if (poll == null) {
                 channel.settle(settlements);
                 places.release(settlements);
             } else {
-                // A busy worker needs only this request.
-                begin(places.refill(poll, settlements, channel.settleAndReceive(settlements, poll)));
+                begin(places.refill(poll, channel.settleAndReceive(poll)));
             }
         }
     }
