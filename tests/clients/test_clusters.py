@@ -15,6 +15,7 @@ from proxy import Answer, HeldAnswer, Proxy, node_error, pass_on, with_short_wai
 FOLLOWS = "follows another cluster"
 BELONGS = "belongs to another cluster"
 DOWN = node_error(503, "RECOVERING")
+STARTING = Answer(500, b"NOK - the node is recovering", {"X-NSQ-Cluster": "unknown"})
 END = node_error(400, "END")
 # A client gives its cluster up only after a round of failures, so one round shows too little.
 ROUNDS = 2
@@ -106,13 +107,13 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = DOWN
+            first.usual_step = first.ping_step = DOWN
             expect(client_of(driver, first, stale, third).publish(topic, "x", timeout=1), outcome="not stored")
             third.pings.clear()
             call = client_of(driver, first, stale, third).begin_publish(topic, "first")
             worker = client_of(driver, first, stale, third).worker(topic)
             wait_for("two rounds of pings for each client", lambda: len(third.pings) >= 2 * ROUNDS)
-            self.assertEqual(stale.requests + third.requests + first.pings, [])
+            self.assertEqual(stale.requests + third.requests, [])
             self.assertEqual({ping.headers["X-NSQ-Cluster"] for ping in stale.pings}, {"unknown"})
             first.usual_step = with_short_wait
             expect(call.take(), outcome="ok")
@@ -125,8 +126,8 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = DOWN
-            third.ping_step = Answer(500, b"NOK - the node is recovering", {"X-NSQ-Cluster": "unknown"})
+            first.usual_step = first.ping_step = DOWN
+            third.ping_step = STARTING
             stale.ping_step = None
             call = client_of(driver, first, stale, third).begin_publish(topic, "x")
             wait_for("two rounds of pings", lambda: len(third.pings) >= ROUNDS)
@@ -136,6 +137,20 @@ class Clusters(unittest.TestCase):
             self.assertEqual(stale.requests + third.requests, [])
             first.usual_step = with_short_wait
             expect(call.take(), outcome="ok")
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
+    def test_a_starting_first_address_outweighs_one_other_address_but_not_two(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            first, stale, down = address_of(self.own), address_of(self.other), address_of(self.own)
+            first.usual_step = down.usual_step = down.ping_step = DOWN
+            first.ping_step = STARTING
+            expect(client_of(driver, first, stale, down).publish(topic, "x", timeout=1), outcome="not stored")
+            self.assertEqual(stale.requests, [])
+            healthy = [address_of(self.own) for _ in range(3)]
+            expect(client_of(driver, first, stale, *healthy).publish(topic, "x"), outcome="ok")
             self.expect_untouched(self.other, topic)
 
         play(self, scene)
@@ -161,11 +176,11 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = DOWN
+            first.usual_step = first.ping_step = DOWN
             stale.ping_step = None
             expect(client_of(driver, first, stale, third).publish(topic, "x"), outcome="ok")
             self.assertEqual([request.answer.status for request in stale.requests], [421])
-            self.assertEqual([len(proxy.pings) for proxy in (first, third)], [0, 1])
+            self.assertEqual([len(proxy.pings) for proxy in (first, third)], [1, 1])
             self.expect_untouched(self.other, topic)
 
         play(self, scene)
@@ -175,7 +190,7 @@ class Clusters(unittest.TestCase):
             topic = self.own.new_topic()
             for count, pings in [(2, 0), (3, 1)]:
                 first, *others = [address_of(self.own) for _ in range(count)]
-                first.usual_step = DOWN
+                first.usual_step = first.ping_step = DOWN
                 for proxy in others:
                     proxy.ping_step = DOWN
                 expect(client_of(driver, first, *others).publish(topic, "x"), outcome="ok")
@@ -188,7 +203,7 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, slow = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = DOWN
+            first.usual_step = first.ping_step = DOWN
             slow.ping_step = HeldAnswer()
             self.addCleanup(slow.ping_step.released.set)
             shop = client_of(driver, first, stale, slow)

@@ -3,15 +3,16 @@
 import logging
 import random
 import time
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._cluster import SEEKS_LEADER, SILENCE_MAX_S, Cluster, ping
+from ._cluster import PROBE_MAX_S, SEEKS_LEADER, SILENCE_MAX_S, Cluster, ping
 from ._cluster_name import NAME_HEADER
 from ._failures import Failure, Kind, result_of
 from ._health import Contact
-from ._http import Request, Send, T
+from ._http import Request, Response, Send, T
 from ._outcomes import Refused, Unavailable
 from ._settings import Node
 from ._time import lease_clock
@@ -146,17 +147,22 @@ class Call:
         return min(self.cluster.routes.after(failed), key=lambda node: self._ready_at(node, earliest))
 
     async def _learn_name(self) -> Failure | None:
-        """Takes the name on which all addresses but the first agree, as far as they give one."""
-        others = self.cluster.nodes[1:]
-        answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, self.deadline) for node in others}
-        names = {node.authority: name for node in others if (name := answers[node].headers.get(NAME_HEADER.lower()))}
-        if len(set(names.values())) > 1 or "unknown" in names.values():
-            detail = f"the addresses are starting or belong to different clusters, so the client waits: {names}"
+        """Takes the cluster that most of the answering addresses name. The first has just failed, and gets 1 s."""
+        answers: dict[Node, Response] = {}
+        for node in self.cluster.nodes:
+            deadline = self.deadline if answers else min(self.deadline, time.monotonic() + PROBE_MAX_S)
+            answers[node] = await ping(self.transport, node, {NAME_HEADER: "unknown"}, deadline)
+        names = {node: name for node, answer in answers.items() if (name := answer.headers.get(NAME_HEADER.lower()))}
+        votes = Counter(names.values())
+        homes = [node for node, name in names.items() if name != "unknown" and 2 * votes[name] > len(names)]
+        if names and not homes:
+            claims = {node.authority: name for node, name in names.items()}
+            detail = f"the addresses are starting or belong to different clusters, so the client waits: {claims}"
             return Failure(Kind.ELSEWHERE, "OTHER_CLUSTER", detail, is_answer_of_node=True)
         if time.monotonic() + TICK_S >= self.deadline:
             return Failure(Kind.ELSEWHERE, "NO_ANSWER", "the time ran out while asking the addresses for their cluster")
-        for node, answer in answers.items():
-            self.cluster.name.note_response(node, None, answer, may_name=True)
+        for node in homes:
+            self.cluster.name.note_response(node, None, answers[node], may_name=True)
         return None
 
     async def _attempt(

@@ -1,5 +1,6 @@
 package nsquorum;
 
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Objects;
@@ -21,13 +22,17 @@ final class ClusterName {
         return name != null;
     }
 
+    /** Takes the cluster that most of the addresses name. */
     synchronized void takeAgreed(Map<Node, String> names) throws Failure {
-        if (Set.copyOf(names.values()).size() > 1 || names.containsValue("unknown")) {
+        names.forEach((node, answered) -> {
+            boolean hasMajority = 2 * Collections.frequency(names.values(), answered) > names.size();
+            learn(null, answered, node, hasMajority && !answered.equals("unknown"));
+        });
+        if (name == null && !names.isEmpty()) {
             var addresses = names.keySet().stream().map(Node::authority).toList();
             throw Failure.ofUnsent("OTHER_CLUSTER", "the addresses " + String.join(", ", addresses)
                     + " are starting or belong to different clusters, so the client waits");
         }
-        names.forEach((node, answered) -> learn(null, answered, node, true));
     }
 
     synchronized Request label(Request request) {
