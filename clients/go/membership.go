@@ -20,42 +20,41 @@ type membership struct {
 	homes map[*node]bool
 }
 
-// checkAgreement lets a client without a cluster go past its first address only if most addresses that answer name one
-// cluster, which the client then takes. Otherwise a stale address would win whenever the first one is down.
+// checkAgreement lets a client without a cluster go past its first address only if most nodes that answer name a
+// cluster, and all the same one. Otherwise a stale address would win whenever the first one is down.
 func (c *cluster) checkAgreement(ctx context.Context, target *node) *failure {
 	if name, _ := c.membership.headers(target, false, nil); name != "" || target == c.nodes[0] || len(c.nodes) <= 2 {
 		return nil
 	}
+	var name string
 	var claims []string
-	homes := map[string]map[*node]bool{}
+	homes, names := map[*node]bool{}, map[string]bool{}
 	// The first address has just failed, so it gets little time.
 	limit := probeMax
-	for _, asked := range c.nodes {
-		answer, failed := asked.send(ctx, ping.encode(asked.authority, c.token.get(), "X-NSQ-Cluster: unknown\r\n"), limit)
+	for _, node := range c.nodes {
+		answer, failed := node.send(ctx, ping.encode(node.authority, c.token.get(), "X-NSQ-Cluster: unknown\r\n"), limit)
 		limit = silenceMax
-		if failed == nil && answer.Header.Get("X-Nsq-Cluster") != "" {
-			name := answer.Header.Get("X-Nsq-Cluster")
-			if homes[name] == nil {
-				homes[name] = map[*node]bool{}
-			}
-			homes[name][asked] = true
-			claims = append(claims, asked.authority+" to "+name)
+		if failed != nil || answer.Header.Get("X-Nsq-Cluster") == "" {
+			continue
+		}
+		claimed := answer.Header.Get("X-Nsq-Cluster")
+		claims = append(claims, node.authority+" to "+claimed)
+		if claimed != "unknown" {
+			name, homes[node], names[claimed] = claimed, true, true
 		}
 	}
 	// A dial can notice the deadline before the context does.
 	if deadline, ok := ctx.Deadline(); ctx.Err() != nil || (ok && time.Until(deadline) <= 0) {
 		return &failure{code: "NO_ANSWER", detail: "the call has ended while it asked the addresses for their cluster"}
 	}
-	c.membership.mu.Lock()
-	defer c.membership.mu.Unlock()
-	for name, nodes := range homes {
-		if c.membership.name == "" && name != "unknown" && 2*len(nodes) > len(claims) {
-			c.membership.name, c.membership.homes = name, nodes
-		}
-	}
-	if c.membership.name == "" && len(claims) > 0 {
+	if len(names) > 1 || (len(claims) > 0 && 2*len(homes) <= len(claims)) {
 		detail := "the addresses are starting or belong to different clusters, so the client waits: "
 		return &failure{code: "OTHER_CLUSTER", detail: detail + strings.Join(claims, ", "), isAnswerOfNode: true}
+	}
+	c.membership.mu.Lock()
+	defer c.membership.mu.Unlock()
+	if c.membership.name == "" {
+		c.membership.name, c.membership.homes = name, homes
 	}
 	return nil
 }

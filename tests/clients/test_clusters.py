@@ -141,7 +141,7 @@ class Clusters(unittest.TestCase):
 
         play(self, scene)
 
-    def test_a_starting_first_address_outweighs_one_other_address_but_not_two(self):
+    def test_a_new_client_needs_more_running_nodes_than_starting_ones_and_all_must_agree(self):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, down = address_of(self.own), address_of(self.other), address_of(self.own)
@@ -149,8 +149,10 @@ class Clusters(unittest.TestCase):
             first.ping_step = STARTING
             expect(client_of(driver, first, stale, down).publish(topic, "x", timeout=1), outcome="not stored")
             self.assertEqual(stale.requests, [])
-            healthy = [address_of(self.own) for _ in range(3)]
-            expect(client_of(driver, first, stale, *healthy).publish(topic, "x"), outcome="ok")
+            healthy = [address_of(self.own) for _ in range(2)]
+            expect(client_of(driver, first, down, *healthy).publish(topic, "x"), outcome="ok")
+            outvoted = client_of(driver, down, healthy[0], stale, address_of(self.other))
+            expect(outvoted.publish(topic, "x", timeout=1), outcome="not stored")
             self.expect_untouched(self.other, topic)
 
         play(self, scene)

@@ -3,7 +3,6 @@
 import logging
 import random
 import time
-from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
@@ -147,15 +146,14 @@ class Call:
         return min(self.cluster.routes.after(failed), key=lambda node: self._ready_at(node, earliest))
 
     async def _learn_name(self) -> Failure | None:
-        """Takes the cluster that most of the answering addresses name. The first has just failed, and gets 1 s."""
+        """Takes the one cluster that most answers name. The first address has just failed, so it gets little time."""
         answers: dict[Node, Response] = {}
         for node in self.cluster.nodes:
             deadline = self.deadline if answers else min(self.deadline, time.monotonic() + PROBE_MAX_S)
             answers[node] = await ping(self.transport, node, {NAME_HEADER: "unknown"}, deadline)
         names = {node: name for node, answer in answers.items() if (name := answer.headers.get(NAME_HEADER.lower()))}
-        votes = Counter(names.values())
-        homes = [node for node, name in names.items() if name != "unknown" and 2 * votes[name] > len(names)]
-        if names and not homes:
+        homes = [node for node, name in names.items() if name != "unknown"]
+        if len({names[node] for node in homes}) > 1 or (names and 2 * len(homes) <= len(names)):
             claims = {node.authority: name for node, name in names.items()}
             detail = f"the addresses are starting or belong to different clusters, so the client waits: {claims}"
             return Failure(Kind.ELSEWHERE, "OTHER_CLUSTER", detail, is_answer_of_node=True)

@@ -1,6 +1,5 @@
 package nsquorum;
 
-import java.util.Collections;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Objects;
@@ -22,17 +21,15 @@ final class ClusterName {
         return name != null;
     }
 
-    /** Takes the cluster that most of the addresses name. */
+    /** Takes the one cluster that most answers name. */
     synchronized void takeAgreed(Map<Node, String> names) throws Failure {
-        names.forEach((node, answered) -> {
-            boolean hasMajority = 2 * Collections.frequency(names.values(), answered) > names.size();
-            learn(null, answered, node, hasMajority && !answered.equals("unknown"));
-        });
-        if (name == null && !names.isEmpty()) {
+        var named = names.values().stream().filter(answered -> !answered.equals("unknown")).toList();
+        if (Set.copyOf(named).size() > 1 || !names.isEmpty() && 2 * named.size() <= names.size()) {
             var addresses = names.keySet().stream().map(Node::authority).toList();
             throw Failure.ofUnsent("OTHER_CLUSTER", "the addresses " + String.join(", ", addresses)
                     + " are starting or belong to different clusters, so the client waits");
         }
+        names.forEach((node, answered) -> learn(null, answered, node, named.contains(answered)));
     }
 
     synchronized Request label(Request request) {
