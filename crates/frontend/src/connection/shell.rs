@@ -497,7 +497,9 @@ impl Shell {
         progress |= self.poll_authenticating(cx, now);
         progress |= self.poll_max_defer(cx, now);
         let had_begun = self.machine.has_begun();
-        self.machine.has_waiting_duplicate = !self.input_ended && self.publisher.has_waiting_duplicate();
+        // Publishes are withheld only while there is room, because their producer may have closed unseen.
+        self.machine.has_waiting_duplicate =
+            !self.input_ended && self.publisher.has_waiting_duplicate() && self.take_withheld_room();
         if !self.machine.has_waiting_duplicate {
             self.withheld_room.clear();
         }
@@ -817,7 +819,8 @@ impl Shell {
         }
         // Only reading on shows whether the producer closes. It then never retries, so its publishes must be stored.
         if self.machine.withholds_publish() {
-            return Ok(self.take_withheld_room() && self.poll_piece(transport, 0, cx, now)?);
+            let may_read = self.input.bytes().len() < self.config.read_ahead_bytes_max();
+            return Ok(may_read && self.poll_piece(transport, 0, cx, now)?);
         }
         if !self.machine.wants_input() {
             return Ok(false);
@@ -854,12 +857,9 @@ impl Shell {
         }
     }
 
-    /// Whether more may be read behind a waiting duplicate: as much as behind any publish, while the node can spare it.
+    /// Whether the node can spare the memory for the input behind a waiting duplicate.
     fn take_withheld_room(&mut self) -> bool {
         let bytes = self.input.bytes().len();
-        if bytes >= self.config.read_ahead_bytes_max() {
-            return false;
-        }
         while bytes > (self.withheld_room.len() + 1) * WITHHELD_PIECE_BYTES {
             match self.broker.admission().try_admit_spare(WITHHELD_PIECE_BYTES) {
                 Some(admitted) => self.withheld_room.push(admitted),

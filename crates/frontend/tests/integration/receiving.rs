@@ -436,3 +436,19 @@ async fn a_request_with_items_waits_for_a_message_if_it_asks_and_its_items_do_no
     let last = post(&node, "/receive?topic=t&channel=c", &finish(&second).to_string()).await;
     assert_eq!(last.1["messages"], json!([]));
 }
+
+#[tokio::test]
+async fn a_node_without_spare_room_stores_what_comes_behind_a_waiting_duplicate() {
+    let node = start().await;
+    post(&node, "/topic/configure?topic=t&dedup_key=body", "").await;
+    post(&node, "/pub?topic=t", "held").await;
+    let next_body = async || post(&node, RECEIVE, "").await.1["messages"][0]["body"].take();
+    assert_eq!(next_body().await, "aGVsZA==");
+    let mut producer = Client::open(&node).await;
+    producer.send(&[publish(b"held"), publish(b"a")].concat()).await;
+    assert_eq!(next_body().await, "YQ==");
+    let _spare = Vec::from_iter(std::iter::from_fn(|| node.broker.admission().try_admit_spare(16 << 10)));
+    producer.publish(b"c").await;
+    producer.publish(&vec![0; 500_000]).await;
+    assert_eq!(next_body().await, "Yw==");
+}
