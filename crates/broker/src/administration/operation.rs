@@ -23,7 +23,7 @@ pub(crate) enum Operation {
     /// A change that is no dry run has an id, by which a leader recognises its repetition.
     Change(TopicChange, ChangeOptions),
     Consume(ChannelName, Consumption),
-    /// Waits at the leader, and is answered by [`Answer::Polled`]. It replaces an earlier copy of its request.
+    /// Waits at the leader, until it has messages. It replaces an earlier copy of its request.
     Poll(ChannelName, PollName, Box<Poll>),
     /// Ends a poll's request, and returns the messages that it has got.
     Abandon(ChannelName, PollName),
@@ -70,6 +70,9 @@ pub(crate) enum Answer {
     /// For each item.
     Settled(Vec<Settled>),
     Polled(Vec<Polled>),
+    /// The same for another node, which must [begin](LeaseStep::Begin) the leases before a worker gets the messages.
+    /// That proves the node alive. Otherwise they return soon, and without an attempt.
+    Reserved(Vec<Polled>),
     Sifted(Sifted),
     Page(Page),
     Traced(Traced),

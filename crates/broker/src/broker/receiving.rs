@@ -81,12 +81,16 @@ impl OpenPoll<'_> {
                 Box::new(Poll { client, wait, ..*poll }),
             )
         };
-        let asking = self.broker.leaders().ask_leaders(self.topic, rest_of_poll);
-        let answer = timeout(poll.wait + ADMIN_TIMEOUT, asking).await;
-        match answer.map_err(|_| no_leader())?? {
-            Answer::Polled(messages) => Ok(messages),
-            _ => Err(misunderstood()),
-        }
+        let asking = async {
+            match self.broker.leaders().ask_leaders(self.topic, rest_of_poll).await? {
+                Answer::Polled(messages) => Ok(messages),
+                Answer::Reserved(messages) => self.broker.begin_leases(self.topic, self.channel, poll, messages).await,
+                _ => Err(misunderstood()),
+            }
+        };
+        timeout(poll.wait + ADMIN_TIMEOUT, asking)
+            .await
+            .map_err(|_| no_leader())?
     }
 
     /// Succeeds if the poll holds no message.
@@ -158,6 +162,14 @@ impl Broker {
         };
         let is_finish = |item: &Settlement| item.step == LeaseStep::End(LeaseOutcome::Finished);
         let may_linger = results.items.iter().all(is_finish);
+        let has_results = !results.items.is_empty();
+        let receiving = async {
+            match open.messages(poll).await {
+                // A refusal would say that nothing has changed. The next poll gets it.
+                Err(error) if has_results && error.code != ErrorCode::Unavailable => Ok(Vec::new()),
+                received => received,
+            }
+        };
         let mut settled = None;
         let settling = async {
             settled = Some(self.settle_results(topic, channel, results, may_linger).await?);
@@ -167,7 +179,7 @@ impl Broker {
             biased;
             () = cancelled => None,
             // The poll goes first, so that it does not take a message that the results return.
-            both = async { tokio::try_join!(biased; open.messages(poll), settling) } => Some(both?),
+            both = async { tokio::try_join!(biased; receiving, settling) } => Some(both?),
             () = self.out_for(topic) => return Err(unavailable(SubscribeError::out_of_service())),
         };
         if both.is_none() {
@@ -188,6 +200,34 @@ impl Broker {
         let settled = self.settle_results(topic, channel, results, false).await?;
         let messages = self.poll_by_subscription(topic, channel, poll).await?;
         Ok(PollAnswer { messages, settled })
+    }
+
+    /// Returns the messages whose leases run from now on.
+    pub(super) async fn begin_leases(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        poll: &Poll,
+        messages: Vec<Polled>,
+    ) -> Result<Vec<Polled>, Error> {
+        let begin = |polled: &Polled| Settlement {
+            group: polled.group,
+            token: polled.delivery.token,
+            step: LeaseStep::Begin {
+                lease: poll.lease,
+                lease_max: poll.lease_max,
+                poll: poll.id,
+            },
+            reason: None,
+        };
+        let settling = Settling {
+            items: messages.iter().map(begin).collect(),
+            poll: poll.id,
+            ..Settling::default()
+        };
+        let results = self.consume(topic, channel, Consumption::Settle(settling)).await?;
+        let begun = messages.into_iter().zip(results).filter(|(_, result)| result.is_done);
+        Ok(begun.map(|(polled, _)| polled).collect())
     }
 
     async fn settle_results(
@@ -256,7 +296,7 @@ impl Broker {
         }
     }
 
-    pub(super) async fn consume(
+    async fn consume(
         &self,
         topic: &TopicName,
         channel: &ChannelName,

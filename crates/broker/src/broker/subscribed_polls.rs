@@ -13,10 +13,9 @@ use super::Broker;
 use super::leaders::ADMIN_TIMEOUT;
 use super::receiving::no_leader;
 use super::subscription_handle::Subscription;
-use crate::administration::operation::{Consumption, Settling};
 use crate::administration::refusals::{no_topic, unavailable};
 use crate::consuming::client_description::ClientDescription;
-use crate::consuming::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, LeaseTable, Settlement};
+use crate::consuming::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome, LeaseTable};
 use crate::consuming::poll::{Poll, Polled};
 use crate::consuming::subscription::{SubscriptionEvent, SubscriptionOptions};
 
@@ -86,40 +85,18 @@ impl Broker {
         };
         let group = self.cluster().group_of(topic).ok_or_else(no_topic)?;
         let deliveries = subscribed.gather(poll).await?;
-        let step = LeaseStep::Begin {
-            lease: poll.lease,
-            lease_max: poll.lease_max,
-            poll: poll.id,
-        };
-        let mut items = Vec::new();
-        for delivery in &deliveries {
-            subscribed.unanswered.push(delivery.token);
-            items.push(Settlement {
-                group,
-                token: delivery.token,
-                step,
-                reason: None,
-            });
-        }
-        // Also without deliveries: "no messages" is true only of a channel that exists and has a leader.
-        let settling = Settling {
-            items,
-            poll: poll.id,
-            ..Settling::default()
-        };
-        let begun = self.consume(topic, channel, Consumption::Settle(settling)).await?;
-        subscribed.unanswered.clear();
         let mut messages = Vec::new();
-        for (delivery, begun) in deliveries.into_iter().zip(begun) {
-            if begun.is_done {
-                let id = Id(subscribed.subscription.ids.of(delivery.token.seq));
-                messages.push(Polled { group, id, delivery });
-            } else {
-                // An earlier leader may have begun its lease.
-                subscribed.unanswered.push(delivery.token);
-            }
+        for delivery in deliveries {
+            subscribed.unanswered.push(delivery.token);
+            let id = Id(subscribed.subscription.ids.of(delivery.token.seq));
+            messages.push(Polled { group, id, delivery });
         }
-        Ok(messages)
+        // Also without messages: "no messages" is true only of a channel that exists and has a leader.
+        let begun = self.begin_leases(topic, channel, poll, messages).await?;
+        // An earlier leader may have begun the leases of the others.
+        let is_begun = |token: &DeliveryToken| begun.iter().any(|polled| polled.delivery.token == *token);
+        subscribed.unanswered.retain(|token| !is_begun(token));
+        Ok(begun)
     }
 
     async fn subscribe_poll(

@@ -380,9 +380,8 @@ pub(super) fn trace_from_wire(trace: messages::Trace) -> Result<TraceRequest, Wi
 pub(super) fn result_to_wire(result: OperationResult) -> Reply {
     match result {
         Ok(Answer::Settled(items)) => Reply::Settled(settled_to_wire(&items)),
-        Ok(Answer::Polled(polled)) => Reply::Polled(messages::PolledMessages {
-            messages: polled.into_iter().map(polled_to_wire).collect(),
-        }),
+        Ok(Answer::Polled(polled)) => Reply::Polled(polled_to_wire(polled)),
+        Ok(Answer::Reserved(polled)) => Reply::ReservedMessages(polled_to_wire(polled)),
         Ok(Answer::Sifted(sifted)) => Reply::Sifted(messages::Sifted {
             ids: sifted.ids.iter().map(|id| id.0).collect(),
             scanned: sifted.scanned,
@@ -437,10 +436,8 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
 pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireError> {
     Ok(match reply {
         Reply::Settled(settled) => Ok(Answer::Settled(settled_from_wire(&settled))),
-        Reply::Polled(polled) => {
-            let messages = polled.messages.into_iter().map(polled_from_wire);
-            Ok(Answer::Polled(messages.collect::<Result<_, _>>()?))
-        }
+        Reply::Polled(polled) => Ok(Answer::Polled(polled_from_wire(polled)?)),
+        Reply::ReservedMessages(polled) => Ok(Answer::Reserved(polled_from_wire(polled)?)),
         Reply::Sifted(sifted) => Ok(Answer::Sifted(Sifted {
             ids: sifted.ids.into_iter().map(Id).collect(),
             scanned: sifted.scanned,

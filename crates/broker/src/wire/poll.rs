@@ -64,19 +64,24 @@ pub(super) fn poll_from_wire(wire: messages::Poll) -> Result<Operation, WireErro
     ))
 }
 
-pub(super) fn polled_to_wire(polled: Polled) -> messages::Polled {
-    messages::Polled {
+pub(super) fn polled_to_wire(all: Vec<Polled>) -> messages::PolledMessages {
+    let to_wire = |polled: Polled| messages::Polled {
         group: polled.group.get(),
         id: polled.id.0,
         delivery: Some(delivery_to_wire(&polled.delivery)),
         body: polled.delivery.body,
-    }
+    };
+    let messages = all.into_iter().map(to_wire).collect();
+    messages::PolledMessages { messages }
 }
 
-pub(super) fn polled_from_wire(wire: messages::Polled) -> Result<Polled, WireError> {
-    Ok(Polled {
-        group: GroupId::new(wire.group),
-        id: Id(wire.id),
-        delivery: delivery_from_wire(wire.delivery.ok_or(WireError::Missing("delivery"))?, wire.body)?,
-    })
+pub(super) fn polled_from_wire(all: messages::PolledMessages) -> Result<Vec<Polled>, WireError> {
+    let from_wire = |wire: messages::Polled| {
+        Ok(Polled {
+            group: GroupId::new(wire.group),
+            id: Id(wire.id),
+            delivery: delivery_from_wire(wire.delivery.ok_or(WireError::Missing("delivery"))?, wire.body)?,
+        })
+    };
+    all.messages.into_iter().map(from_wire).collect()
 }

@@ -502,6 +502,7 @@ fn every_from_leader() -> Vec<FromLeader> {
     let replies = [
         Reply::Operation(Ok(Answer::Barrier)),
         Reply::Operation(Ok(Answer::Polled(vec![polled()]))),
+        Reply::Operation(Ok(Answer::Reserved(vec![polled()]))),
         Reply::Operation(Ok(Answer::Settled(vec![
             crate::Settled::LOST,
             crate::Settled::DONE,

@@ -423,9 +423,7 @@ async fn a_request_with_items_waits_for_a_message_if_it_asks_and_its_items_do_no
     let items = finish(&first).to_string();
     let waiting = with_headers(&node, "POST /receive?topic=t&channel=c", "X-NSQ-Wait: true\r\n", &items);
     let publishing = async {
-        while within(node.broker.stats(Some(&topic()), None)).await[0].channels[0].in_flight_count > 0 {
-            tokio::task::yield_now().await;
-        }
+        until_nothing_is_in_flight(&node).await;
         post(&node, "/pub?topic=t&order_key=k", "b").await
     };
     let second: Value = serde_json::from_str(&tokio::join!(waiting, publishing).0.body).unwrap();
@@ -451,4 +449,25 @@ async fn a_node_without_spare_room_stores_what_comes_behind_a_waiting_duplicate(
     producer.publish(b"c").await;
     producer.publish(&vec![0; 500_000]).await;
     assert_eq!(next_body().await, "Yw==");
+}
+
+#[tokio::test]
+async fn a_waiting_request_whose_items_have_taken_effect_is_not_refused() {
+    let node = start().await;
+    post(&node, "/pub?topic=t", "a").await;
+    let receipt = post(&node, RECEIVE, "").await.1["messages"][0]["receipt"].take();
+    let items = json!({"items": [{"receipt": receipt, "action": "finish"}]}).to_string();
+    let waiting = with_headers(&node, "POST /receive?topic=t&channel=c", "X-NSQ-Wait: true\r\n", &items);
+    let deleting = async {
+        until_nothing_is_in_flight(&node).await;
+        post(&node, "/channel/delete?topic=t&channel=c", "").await
+    };
+    assert_eq!(tokio::join!(waiting, deleting).0.status, 200);
+    assert_eq!(post(&node, RECEIVE, "").await.0, 404);
+}
+
+async fn until_nothing_is_in_flight(node: &TestNode) {
+    while within(node.broker.stats(Some(&topic()), None)).await[0].channels[0].in_flight_count > 0 {
+        tokio::task::yield_now().await;
+    }
 }

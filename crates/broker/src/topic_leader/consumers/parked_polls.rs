@@ -22,6 +22,10 @@ pub(in crate::topic_leader) struct PollRequest {
 }
 
 impl PollRequest {
+    pub(super) const fn is_local(&self) -> bool {
+        matches!(self.asker, Asker::Client(_))
+    }
+
     pub(super) const fn consumer(&self) -> ConsumerId {
         let subscription = SubscriptionId::of_parked(self.name.request);
         match self.asker {
@@ -48,7 +52,7 @@ pub(super) struct Parked {
     pub(super) until: Monotonic,
     pub(super) deliveries: Vec<Delivery>,
     /// It has refused a delivery, and takes none behind that one.
-    pub(super) is_full: bool,
+    pub(super) has_refused: bool,
     pub(super) proposed: Option<ProposedLeases>,
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use nsquorum_api::Id;
 use nsquorum_environment::Monotonic;
@@ -23,6 +24,8 @@ use crate::topic_shared::topic_context::TopicContext;
 
 /// A batch with so many leases of held messages takes no further poll's. They are about half a MiB.
 const HELD_PER_BATCH_MAX: usize = 4096;
+/// How long messages wait for another node to begin their leases. That node gives up by then.
+const RESERVED_FOR: Duration = Duration::from_secs(5);
 
 impl Consumers {
     /// The events for a batch that is about to leave. Their polls take no other deliveries from now on.
@@ -37,11 +40,11 @@ impl Consumers {
             return Vec::new();
         }
         // The poll's node may have seen the level rise before this one.
-        let has_offers = context.feature_level >= FeatureLevel::CURRENT;
+        let has_level_18 = context.feature_level >= FeatureLevel::CURRENT;
         let mut of_polls = self.held_by_polls(topic);
         let count_of_held: usize = of_polls.values().map(Vec::len).sum();
-        // Otherwise an offer could go to a poll whose deliveries are left out.
-        if has_offers && count_of_held < HELD_PER_BATCH_MAX {
+        // A poll with an offer is answered after this batch, so all its deliveries must be in it too.
+        if has_level_18 && count_of_held < HELD_PER_BATCH_MAX {
             for (id, token) in dispatcher.offer(proposal, context.settings.limits.burst_max, topic) {
                 of_polls.entry(id).or_default().push(token);
             }
@@ -64,7 +67,7 @@ impl Consumers {
             self.polls.awake.insert(id);
             dispatcher.close_poll(id);
         }
-        let change = if has_offers {
+        let change = if has_level_18 {
             LeaseChange::Offer
         } else {
             LeaseChange::Grant
@@ -142,7 +145,11 @@ pub(super) fn begin_leases(
         let is_in_log = lease_of(&token.leased(), channel).is_some_and(|lease| lease.attempts == token.attempts);
         let may_begin = (is_in_log || !terms.is_logged) && !channel.is_finished(token.seq) && !channel.is_paused();
         if may_begin && served.lease(&token, terms, now) {
-            served.polled.answered(token.seq, now + terms.length);
+            if parked.request.is_local() {
+                served.polled.answered(token.seq, now + terms.length);
+            } else {
+                served.polled.reserve(token.seq, now + RESERVED_FOR);
+            }
             messages.push(Polled {
                 group: shared.context.group,
                 id: Id(shared.context.ids.of(token.seq)),

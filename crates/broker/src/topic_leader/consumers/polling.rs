@@ -32,8 +32,9 @@ enum Next {
     /// It has nothing, and time left.
     Sleep,
     /// It is looked at again in the next step.
-    Wait,
-    WaitForBatch,
+    StayAwake,
+    /// The same, and it needs a batch for its leases.
+    AskForBatch,
     Lease,
     /// It ends without messages.
     End(Result<(), Error>),
@@ -120,7 +121,7 @@ impl Consumers {
             channel: channel.incarnation(),
             until,
             deliveries: Vec::new(),
-            is_full: false,
+            has_refused: false,
             proposed: None,
         };
         let options = SubscriptionOptions {
@@ -147,8 +148,8 @@ impl Consumers {
                     continue;
                 };
                 self.polls.awake.insert(id);
-                parked.is_full = parked.is_full || !parked.poll.takes(&parked.deliveries, &delivery);
-                if parked.is_full {
+                parked.has_refused = parked.has_refused || !parked.poll.takes(&parked.deliveries, &delivery);
+                if parked.has_refused {
                     dispatcher.close_poll(id);
                     refused.push(delivery.token);
                 } else {
@@ -180,8 +181,8 @@ impl Consumers {
             };
             match self.next_for(parked, dispatcher, shared, now) {
                 Next::Sleep => {}
-                Next::Wait => _ = still_awake.insert(id),
-                Next::WaitForBatch => {
+                Next::StayAwake => _ = still_awake.insert(id),
+                Next::AskForBatch => {
                     shared.pipeline.want_batch();
                     still_awake.insert(id);
                 }
@@ -214,12 +215,12 @@ impl Consumers {
             return Next::End(Err(unavailable("the leader has lost contact with this node")));
         }
         match &parked.proposed {
-            Some(proposed) if shared.pipeline.is_under_way(proposed.ticket) => Next::Wait,
+            Some(proposed) if shared.pipeline.is_under_way(proposed.ticket) => Next::StayAwake,
             Some(_) => Next::Lease,
-            None if parked.deliveries.is_empty() && !parked.is_full && now < parked.until => Next::Sleep,
-            None if !parked.deliveries.is_empty() && parked.is_logged(channel) => Next::WaitForBatch,
+            None if parked.deliveries.is_empty() && !parked.has_refused && now < parked.until => Next::Sleep,
+            None if !parked.deliveries.is_empty() && parked.is_logged(channel) => Next::AskForBatch,
             // Without an entry, an answer is true only if this node still leads, and knows who holds what.
-            None if !shared.context.is_confirmed || dispatcher.awaits_claims() => Next::Wait,
+            None if !shared.context.is_confirmed || dispatcher.awaits_claims() => Next::StayAwake,
             None if parked.deliveries.is_empty() => Next::End(Ok(())),
             None => Next::Lease,
         }
@@ -243,9 +244,12 @@ impl Consumers {
         if messages.is_empty() && now < parked.until {
             return self.park(parked.request, parked.poll, parked.until, dispatcher, shared);
         }
-        shared
-            .outputs
-            .answer(parked.request.asker, Ok(Answer::Polled(messages)));
+        let answer = if parked.request.is_local() || messages.is_empty() {
+            Answer::Polled(messages)
+        } else {
+            Answer::Reserved(messages)
+        };
+        shared.outputs.answer(parked.request.asker, Ok(answer));
     }
 }
 

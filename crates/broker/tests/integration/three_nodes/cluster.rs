@@ -170,6 +170,10 @@ impl TestCluster {
         location.expect("waited for it").node
     }
 
+    pub(crate) fn broker(&self, node: NodeId) -> Broker {
+        self.nodes[&node].broker.clone()
+    }
+
     pub(crate) fn start_publish(&self, node: NodeId, bodies: &[&str]) -> PublishTicket {
         let message = |body: &&str| NewMessage::new(Bytes::copy_from_slice(body.as_bytes()), LogTime::new(1));
         let messages = bodies.iter().map(message).collect();

@@ -3,6 +3,7 @@
 mod changes;
 mod cluster;
 mod guarantees;
+mod polls;
 
 use std::pin::pin;
 use std::time::Duration;

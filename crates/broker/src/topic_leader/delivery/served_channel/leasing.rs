@@ -64,7 +64,7 @@ impl ServedChannel {
         let holding = Holding {
             holder: self.polled.shared_name(&lease.holder),
             poll: lease.poll,
-            // That is the request's id, unless the worker has named the poll.
+            // An unnamed poll has its request's id, so that request can still abandon the lease.
             request: lease.poll,
             latest_end: lease.latest_end,
             is_logged: true,

@@ -109,6 +109,11 @@ impl PolledLeases {
         }
     }
 
+    /// The poll's node has until `deadline` to have it [answered](Self::answered).
+    pub(in crate::topic_leader) fn reserve(&mut self, seq: Seq, deadline: Monotonic) {
+        _ = self.table.set_deadline(seq, deadline);
+    }
+
     /// The worker extends a lease, which `must_be_logged` from now on, or stays as it is. Returns its deadline.
     pub(in crate::topic_leader) fn renew(
         &mut self,
