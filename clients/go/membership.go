@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,6 +13,8 @@ import (
 // decides whether it is that cluster, or its successor after a restore.
 type membership struct {
 	log Logger
+	// Whether the first address has answered 503 without naming a cluster.
+	wasFirstStarting atomic.Bool
 
 	mu sync.Mutex
 	// It is empty until a cluster has served the client, or the addresses have agreed on one.
@@ -29,11 +32,11 @@ func (c *cluster) checkAgreement(ctx context.Context, target *node) *failure {
 	var name string
 	var claims []string
 	homes, names := map[*node]bool{}, map[string]bool{}
-	// The first address has just failed, so it gets little time.
-	limit := probeMax
-	for _, node := range c.nodes {
-		answer, failed := node.send(ctx, ping.encode(node.authority, c.token.get(), "X-NSQ-Cluster: unknown\r\n"), limit)
-		limit = silenceMax
+	if c.membership.wasFirstStarting.Load() {
+		claims = append(claims, c.nodes[0].authority+" to unknown")
+	}
+	for _, node := range c.nodes[1:] {
+		answer, failed := node.send(ctx, ping.encode(node.authority, c.token.get(), "X-NSQ-Cluster: unknown\r\n"), silenceMax)
 		if failed != nil || answer.Header.Get("X-Nsq-Cluster") == "" {
 			continue
 		}
@@ -81,6 +84,9 @@ func (m *membership) headers(target *node, haveAllFailed bool, rejections map[*n
 // noteAnswer takes any answer to a request that has carried the name sent.
 func (m *membership) noteAnswer(from *node, sent string, answer *response, mayName bool) (isLateStranger bool) {
 	name := answer.Header.Get("X-Nsq-Cluster")
+	if mayName && name == "" && answer.isFromNode() && answer.StatusCode == http.StatusServiceUnavailable {
+		m.wasFirstStarting.Store(true)
+	}
 	var lines postponed
 	defer lines.log()
 	m.mu.Lock()

@@ -14,7 +14,8 @@ from proxy import Answer, HeldAnswer, Proxy, node_error, pass_on, with_short_wai
 
 FOLLOWS = "follows another cluster"
 BELONGS = "belongs to another cluster"
-DOWN = node_error(503, "RECOVERING")
+# It stores nothing and names no cluster. With status 503 it would be a node that starts.
+DOWN = node_error(500, "DISK_FULL")
 STARTING = Answer(500, b"NOK - the node is recovering", {"X-NSQ-Cluster": "unknown"})
 END = node_error(400, "END")
 # A client gives its cluster up only after a round of failures, so one round shows too little.
@@ -107,13 +108,13 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = first.ping_step = DOWN
+            first.usual_step = DOWN
             expect(client_of(driver, first, stale, third).publish(topic, "x", timeout=1), outcome="not stored")
             third.pings.clear()
             call = client_of(driver, first, stale, third).begin_publish(topic, "first")
             worker = client_of(driver, first, stale, third).worker(topic)
             wait_for("two rounds of pings for each client", lambda: len(third.pings) >= 2 * ROUNDS)
-            self.assertEqual(stale.requests + third.requests, [])
+            self.assertEqual(stale.requests + third.requests + first.pings, [])
             self.assertEqual({ping.headers["X-NSQ-Cluster"] for ping in stale.pings}, {"unknown"})
             first.usual_step = with_short_wait
             expect(call.take(), outcome="ok")
@@ -126,7 +127,7 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = first.ping_step = DOWN
+            first.usual_step = DOWN
             third.ping_step = STARTING
             stale.ping_step = None
             call = client_of(driver, first, stale, third).begin_publish(topic, "x")
@@ -145,8 +146,8 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, down = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = down.usual_step = down.ping_step = DOWN
-            first.ping_step = STARTING
+            first.usual_step = node_error(503, "RECOVERING")
+            down.usual_step = down.ping_step = DOWN
             expect(client_of(driver, first, stale, down).publish(topic, "x", timeout=1), outcome="not stored")
             self.assertEqual(stale.requests, [])
             healthy = [address_of(self.own) for _ in range(2)]
@@ -178,11 +179,11 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = first.ping_step = DOWN
+            first.usual_step = DOWN
             stale.ping_step = None
             expect(client_of(driver, first, stale, third).publish(topic, "x"), outcome="ok")
             self.assertEqual([request.answer.status for request in stale.requests], [421])
-            self.assertEqual([len(proxy.pings) for proxy in (first, third)], [1, 1])
+            self.assertEqual([len(proxy.pings) for proxy in (first, third)], [0, 1])
             self.expect_untouched(self.other, topic)
 
         play(self, scene)
@@ -192,7 +193,7 @@ class Clusters(unittest.TestCase):
             topic = self.own.new_topic()
             for count, pings in [(2, 0), (3, 1)]:
                 first, *others = [address_of(self.own) for _ in range(count)]
-                first.usual_step = first.ping_step = DOWN
+                first.usual_step = DOWN
                 for proxy in others:
                     proxy.ping_step = DOWN
                 expect(client_of(driver, first, *others).publish(topic, "x"), outcome="ok")
@@ -205,7 +206,7 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, slow = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = first.ping_step = DOWN
+            first.usual_step = DOWN
             slow.ping_step = HeldAnswer()
             self.addCleanup(slow.ping_step.released.set)
             shop = client_of(driver, first, stale, slow)

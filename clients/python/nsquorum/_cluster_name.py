@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Mapping
 
+from ._failures import is_from_node
 from ._http import Response
 from ._settings import Node
 
@@ -16,6 +17,8 @@ class ClusterName:
 
     def __init__(self) -> None:
         self.text: str | None = None
+        # Whether the first address has answered 503 without naming a cluster.
+        self.was_first_starting = False
         # The addresses at which an answer has had this name.
         self._homes: set[Node] = set()
         self._logged_strangers: set[Node] = set()
@@ -25,6 +28,8 @@ class ClusterName:
 
     def note_response(self, node: Node, sent: str | None, response: Response, may_name: bool) -> None:
         answered = response.headers.get(NAME_HEADER.lower())
+        if may_name and not answered and response.status == 503 and is_from_node(response):
+            self.was_first_starting = True
         # The late answer to a request with an earlier name changes nothing.
         if may_name and answered and answered != sent and self.text == sent:
             self.text = answered

@@ -7,11 +7,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._cluster import PROBE_MAX_S, SEEKS_LEADER, SILENCE_MAX_S, Cluster, ping
+from ._cluster import SEEKS_LEADER, SILENCE_MAX_S, Cluster, ping
 from ._cluster_name import NAME_HEADER
 from ._failures import Failure, Kind, result_of
 from ._health import Contact
-from ._http import Request, Response, Send, T
+from ._http import Request, Send, T
 from ._outcomes import Refused, Unavailable
 from ._settings import Node
 from ._time import lease_clock
@@ -146,12 +146,12 @@ class Call:
         return min(self.cluster.routes.after(failed), key=lambda node: self._ready_at(node, earliest))
 
     async def _learn_name(self) -> Failure | None:
-        """Takes the one cluster that most answers name. The first address has just failed, so it gets little time."""
-        answers: dict[Node, Response] = {}
-        for node in self.cluster.nodes:
-            deadline = self.deadline if answers else min(self.deadline, time.monotonic() + PROBE_MAX_S)
-            answers[node] = await ping(self.transport, node, {NAME_HEADER: "unknown"}, deadline)
-        names = {node: name for node, answer in answers.items() if (name := answer.headers.get(NAME_HEADER.lower()))}
+        """Takes the one cluster that most answers name."""
+        first, *others = self.cluster.nodes
+        answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, self.deadline) for node in others}
+        names = {node: name for node in others if (name := answers[node].headers.get(NAME_HEADER.lower()))}
+        if self.cluster.name.was_first_starting:
+            names[first] = "unknown"
         homes = [node for node, name in names.items() if name != "unknown"]
         if len({names[node] for node in homes}) > 1 or (names and 2 * len(homes) <= len(names)):
             claims = {node.authority: name for node, name in names.items()}

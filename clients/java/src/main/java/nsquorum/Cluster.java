@@ -35,17 +35,16 @@ final class Cluster {
         return response;
     }
 
-    /** A client without a name would join any cluster. So it asks all addresses before it passes the first. */
+    /** A client without a name would join any cluster. So all further addresses must agree before it uses one. */
     void checkAgreement(Node target, long deadline, BooleanSupplier isCancelled) throws Failure {
         if (name.isKnown() || nodes.size() <= 2 || target.equals(nodes.get(0))) {
             return;
         }
         Map<Node, String> names = new LinkedHashMap<>();
-        for (Node node : nodes) {
-            // The first address has just failed, so it gets little time.
-            long answerBy = node.equals(nodes.get(0)) ? Math.min(deadline, Time.now() + PROBE_MAX_MS) : deadline;
+        names.put(nodes.get(0), name.wasFirstStarting() ? "unknown" : null);
+        for (Node node : nodes.subList(1, nodes.size())) {
             try {
-                Response response = pools.get(node).send(ClusterName.QUESTION, token.value(), answerBy);
+                Response response = pools.get(node).send(ClusterName.QUESTION, token.value(), deadline);
                 names.put(node, response.headers().get(ClusterName.HEADER));
             } catch (Failure noAnswer) {
                 // The address does not count.
