@@ -104,6 +104,14 @@ pub(super) fn no_leader() -> Error {
     unavailable("no leader of the topic has answered in time")
 }
 
+/// A refusal would say that nothing has changed, although results may have taken effect. The next poll gets it.
+fn without_refusal(received: Result<Vec<Polled>, Error>, has_results: bool) -> Result<Vec<Polled>, Error> {
+    match received {
+        Err(error) if has_results && error.code != ErrorCode::Unavailable => Ok(Vec::new()),
+        received => received,
+    }
+}
+
 impl Broker {
     /// Messages of a channel; none if `cancelled` resolves first. The results wait for no message. Creates nothing.
     pub async fn receive(
@@ -163,13 +171,7 @@ impl Broker {
         let is_finish = |item: &Settlement| item.step == LeaseStep::End(LeaseOutcome::Finished);
         let may_linger = results.items.iter().all(is_finish);
         let has_results = !results.items.is_empty();
-        let receiving = async {
-            match open.messages(poll).await {
-                // A refusal would say that nothing has changed. The next poll gets it.
-                Err(error) if has_results && error.code != ErrorCode::Unavailable => Ok(Vec::new()),
-                received => received,
-            }
-        };
+        let receiving = async { without_refusal(open.messages(poll).await, has_results) };
         let mut settled = None;
         let settling = async {
             settled = Some(self.settle_results(topic, channel, results, may_linger).await?);
@@ -198,7 +200,8 @@ impl Broker {
         results: Results,
     ) -> Result<PollAnswer, Error> {
         let settled = self.settle_results(topic, channel, results, false).await?;
-        let messages = self.poll_by_subscription(topic, channel, poll).await?;
+        let received = self.poll_by_subscription(topic, channel, poll).await;
+        let messages = without_refusal(received, !settled.is_empty())?;
         Ok(PollAnswer { messages, settled })
     }
 
