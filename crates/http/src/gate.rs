@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hyper::header::{HeaderName, HeaderValue};
+use nsquorum_api::receiving::POLL_HEADER;
 use nsquorum_api::{CLUSTER_HEADER, CLUSTER_UNKNOWN, ErrorCode};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SetOnce};
@@ -69,6 +70,11 @@ pub fn asks_for_cluster(request: &Request) -> bool {
     named.is_some_and(|value| value == CLUSTER_UNKNOWN)
 }
 
+/// A library retries by itself. It must hear within any timeout that this node starts, or it could trust a stale one.
+fn is_of_library(request: &Request) -> bool {
+    request.uri().path() == "/publish" || request.headers().contains_key(POLL_HEADER)
+}
+
 fn answer_to_ping(request: &Request) -> Response {
     let text = "NOK - the node is recovering".to_owned();
     let mut response = Reply::Plain(StatusCode::INTERNAL_SERVER_ERROR, text).into_response();
@@ -100,9 +106,10 @@ impl<S: Service> Service for Gate<S> {
             return response;
         }
         let query = Query::parse(request.uri().query()).unwrap_or_default();
-        let service = match query.boolean("wait") {
-            Some(false) => self.service.get(),
-            Some(true) | None => self.wait().await,
+        let service = if query.boolean("wait") == Some(false) || is_of_library(request) {
+            self.service.get()
+        } else {
+            self.wait().await
         };
         match service {
             Some(service) => service.handle(request).await,

@@ -136,3 +136,20 @@ async fn a_starting_node_says_that_its_cluster_is_unknown_to_those_who_ask() {
         assert_eq!(answer.to_lowercase().contains("x-nsq-cluster: unknown"), is_told);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_starting_node_refuses_a_library_without_waiting() {
+    for (path, header) in [
+        ("/publish", ""),
+        ("/receive?wait=2s", "X-NSQ-Poll: 0123456789abcdef\r\n"),
+    ] {
+        let mut stream = connect(Arc::new(Gate::<Echo>::new())).await;
+        let request = format!("POST {path} HTTP/1.1\r\nHost: x\r\n{header}\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        // No clock moves while a blocking task runs, so a waiting request would never be answered.
+        let (_answered, is_answered) = std::sync::mpsc::channel::<()>();
+        let stopping_clock = tokio::task::spawn_blocking(move || is_answered.recv_timeout(Duration::from_secs(30)));
+        assert_eq!(answer(&mut stream).await.0, "HTTP/1.1 503 Service Unavailable");
+        assert!(!stopping_clock.is_finished(), "{path}");
+    }
+}
