@@ -69,9 +69,10 @@ pub(crate) enum Answer {
     Effect(Box<Effect>),
     /// For each item.
     Settled(Vec<Settled>),
+    /// A poll's messages, whose leases run.
     Polled(Vec<Polled>),
-    /// The same for another node, which must [begin](LeaseStep::Begin) the leases before a worker gets the messages.
-    /// That proves the node alive. Otherwise they return soon, and without an attempt.
+    /// The messages of a poll at another node. That node must [begin](LeaseStep::Begin) their leases, which proves it
+    /// alive. Otherwise they return soon, and without an attempt.
     Reserved(Vec<Polled>),
     Sifted(Sifted),
     Page(Page),

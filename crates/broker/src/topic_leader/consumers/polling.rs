@@ -33,7 +33,7 @@ enum Next {
     Sleep,
     /// It is looked at again in the next step.
     StayAwake,
-    /// The same, and it needs a batch for its leases.
+    /// It holds deliveries whose leases are in no batch yet.
     AskForBatch,
     Lease,
     /// It ends without messages.

@@ -80,7 +80,8 @@ pub(super) fn hand_out(
         is_last_attempt: rules.max_attempts.is_some_and(|limit| token.attempts >= limit),
         allows_prefetch: gains_by_prefetch && rules.rate.is_none() && rules.max_in_flight.is_none(),
     };
-    let (weight_bytes, subscription) = (delivery.weight_bytes(), consumer.id.subscription);
+    let weight_bytes = delivery.weight_bytes();
+    let subscription = consumer.id.subscription;
     match consumer.recipient() {
         Recipient::Node(node) => shared
             .outputs

@@ -21,7 +21,8 @@ async fn receive(broker: Broker, id: u64) -> Vec<Polled> {
         id: PollId::new(id),
         is_ahead: false,
     };
-    let (topic, channel) = (topic(), name("billing"));
+    let topic = topic();
+    let channel = name("billing");
     let answer = broker.receive(&topic, &channel, poll, Results::default(), std::future::pending());
     answer.await.map(|answer| answer.messages).unwrap_or_default()
 }
