@@ -330,9 +330,11 @@ async fn an_ephemeral_topic_goes_with_its_last_consumer_and_the_next_one_begins_
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
-    let published = node.broker.publish(&topic, vec![message("m", 0)], None);
+    // Another name, because a topic refuses publishes until its task has stopped, as in nsqd.
+    let unread: TopicName = "unread#ephemeral".parse().expect("valid");
+    let published = node.broker.publish(&unread, vec![message("m", 0)], None);
     within(published).await.expect("published");
-    assert!(node.broker.cluster().has_topic(&topic), "without a channel it stays");
+    assert!(node.broker.cluster().has_topic(&unread), "without a channel it stays");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
