@@ -10,8 +10,9 @@ const PAGE_BYTES_MAX = 30000;
 function allViews(ids) {
   const [topic, held] = ["invoices", { topic: "payments", channel: "held" }];
   return [
-    ["", {}, ["Published", "queue3", "invoices / billing", "dead letter"]],
-    ["problems", {}, ["billing"]],
+    ["", {}, ["Published", "queue3", "invoices / billing"]],
+    // The overview has only the first problems, and more come up as the channels age.
+    ["problems", {}, ["billing", "dead letter"]],
     ["topics", {}, ["invoices", "payments"]],
     ["channels", {}, ["payments / ledger"]],
     ["topic", { topic }, ["archive", "Guarantees", "for 7 days", "Leader", shown("client"), shown("agent")]],
