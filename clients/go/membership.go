@@ -13,7 +13,7 @@ import (
 // decides whether it is that cluster, or its successor after a restore.
 type membership struct {
 	log Logger
-	// Whether the first address has answered 503 without naming a cluster.
+	// Whether the first address has answered 503 without naming a cluster. Then it is asked with the others.
 	wasFirstStarting atomic.Bool
 
 	mu sync.Mutex
@@ -26,16 +26,17 @@ type membership struct {
 // checkAgreement lets a client without a cluster go past its first address only if most nodes that answer name a
 // cluster, and all the same one. Otherwise a stale address would win whenever the first one is down.
 func (c *cluster) checkAgreement(ctx context.Context, target *node) *failure {
-	if name, _ := c.membership.headers(target, false, nil); name != "" || target == c.nodes[0] || len(c.nodes) <= 2 {
+	asked := c.nodes[1:]
+	if c.membership.wasFirstStarting.Load() {
+		asked = c.nodes
+	}
+	if name, _ := c.membership.headers(target, false, nil); name != "" || target == c.nodes[0] || len(asked) < 2 {
 		return nil
 	}
 	var name string
 	var claims []string
 	homes, names := map[*node]bool{}, map[string]bool{}
-	if c.membership.wasFirstStarting.Load() {
-		claims = append(claims, c.nodes[0].authority+" to unknown")
-	}
-	for _, node := range c.nodes[1:] {
+	for _, node := range asked {
 		answer, failed := node.send(ctx, ping.encode(node.authority, c.token.get(), "X-NSQ-Cluster: unknown\r\n"), silenceMax)
 		if failed != nil || answer.Header.Get("X-Nsq-Cluster") == "" {
 			continue

@@ -17,6 +17,7 @@ BELONGS = "belongs to another cluster"
 # It stores nothing and names no cluster. With status 503 it would be a node that starts.
 DOWN = node_error(500, "DISK_FULL")
 STARTING = Answer(500, b"NOK - the node is recovering", {"X-NSQ-Cluster": "unknown"})
+RECOVERING = node_error(503, "RECOVERING")
 END = node_error(400, "END")
 # A client gives its cluster up only after a round of failures, so one round shows too little.
 ROUNDS = 2
@@ -146,7 +147,7 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, down = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = node_error(503, "RECOVERING")
+            first.usual_step, first.ping_step = RECOVERING, STARTING
             down.usual_step = down.ping_step = DOWN
             expect(client_of(driver, first, stale, down).publish(topic, "x", timeout=1), outcome="not stored")
             self.assertEqual(stale.requests, [])
@@ -155,6 +156,33 @@ class Clusters(unittest.TestCase):
             outvoted = client_of(driver, down, healthy[0], stale, address_of(self.other))
             expect(outvoted.publish(topic, "x", timeout=1), outcome="not stored")
             self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
+    def test_a_new_client_with_two_addresses_waits_while_the_first_one_starts(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            first, stale = address_of(self.own), address_of(self.other)
+            first.usual_step, first.ping_step = RECOVERING, STARTING
+            call = client_of(driver, first, stale).begin_publish(topic, "x")
+            wait_for("two rounds", lambda: len(first.pings) >= ROUNDS or stale.requests)
+            first.ping_step = pass_on
+            first.usual_step = with_short_wait
+            expect(call.take(), outcome="ok")
+            self.assertEqual(stale.requests, [])
+            self.expect_untouched(self.other, topic)
+
+        play(self, scene)
+
+    def test_a_new_client_uses_its_second_address_once_a_starting_first_one_is_down(self):
+        def scene(driver):
+            topic = self.own.new_topic()
+            first, second = address_of(self.own), address_of(self.own)
+            first.usual_step, first.ping_step = RECOVERING, STARTING
+            call = client_of(driver, first, second).begin_publish(topic, "x")
+            wait_for("a round", lambda: first.pings)
+            first.usual_step = first.ping_step = DOWN
+            expect(call.take(), outcome="ok")
 
         play(self, scene)
 

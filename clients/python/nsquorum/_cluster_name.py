@@ -17,7 +17,7 @@ class ClusterName:
 
     def __init__(self) -> None:
         self.text: str | None = None
-        # Whether the first address has answered 503 without naming a cluster.
+        # Whether the first address has answered 503 without naming a cluster. Then it is asked with the others.
         self.was_first_starting = False
         # The addresses at which an answer has had this name.
         self._homes: set[Node] = set()

@@ -145,13 +145,13 @@ class Call:
         """The next node in turn among those that may be asked soonest."""
         return min(self.cluster.routes.after(failed), key=lambda node: self._ready_at(node, earliest))
 
-    async def _learn_name(self) -> Failure | None:
-        """Takes the one cluster that most answers name."""
-        first, *others = self.cluster.nodes
-        answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, self.deadline) for node in others}
-        names = {node: name for node in others if (name := answers[node].headers.get(NAME_HEADER.lower()))}
-        if self.cluster.name.was_first_starting:
-            names[first] = "unknown"
+    async def _check_agreement(self, target: Node) -> Failure | None:
+        """Any address but the first may be stale. So a client without a cluster takes the one that most nodes name."""
+        asked = self.cluster.nodes if self.cluster.name.was_first_starting else self.cluster.nodes[1:]
+        if self.cluster.name.text or target is self.cluster.nodes[0] or len(asked) < 2:
+            return None
+        answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, self.deadline) for node in asked}
+        names = {node: name for node in asked if (name := answers[node].headers.get(NAME_HEADER.lower()))}
         homes = [node for node, name in names.items() if name != "unknown"]
         if len({names[node] for node in homes}) > 1 or (names and 2 * len(homes) <= len(names)):
             claims = {node.authority: name for node, name in names.items()}
@@ -167,9 +167,7 @@ class Call:
         self, node: Node, request: Request, read: Callable[[Any], T], is_retry: bool, is_seeking: bool
     ) -> T | Failure:
         self.tried_node = node
-        # Any address but the first may be stale. With only one such address, nothing can disagree.
-        is_doubtful = not self.cluster.name.text and node is not self.cluster.nodes[0] and len(self.cluster.nodes) > 2
-        if is_doubtful and (failure := await self._learn_name()):
+        if failure := await self._check_agreement(node):
             return self._failed(request, Send(node, b"", self.deadline, 0), {}, failure)
         self.tried_at = time.monotonic()
         self.tried_at_by_lease_clock = lease_clock()

@@ -37,12 +37,12 @@ final class Cluster {
 
     /** A client without a name would join any cluster. So all further addresses must agree before it uses one. */
     void checkAgreement(Node target, long deadline, BooleanSupplier isCancelled) throws Failure {
-        if (name.isKnown() || nodes.size() <= 2 || target.equals(nodes.get(0))) {
+        List<Node> asked = name.wasFirstStarting() ? nodes : nodes.subList(1, nodes.size());
+        if (name.isKnown() || asked.size() < 2 || target.equals(nodes.get(0))) {
             return;
         }
         Map<Node, String> names = new LinkedHashMap<>();
-        names.put(nodes.get(0), name.wasFirstStarting() ? "unknown" : null);
-        for (Node node : nodes.subList(1, nodes.size())) {
+        for (Node node : asked) {
             try {
                 Response response = pools.get(node).send(ClusterName.QUESTION, token.value(), deadline);
                 names.put(node, response.headers().get(ClusterName.HEADER));

@@ -18,7 +18,7 @@ final class ClusterName {
     private volatile String name;
     private volatile boolean wasFirstStarting;
 
-    /** Whether the first address has answered 503 without naming a cluster. */
+    /** Whether the first address has answered 503 without naming a cluster. Then it is asked with the others. */
     boolean wasFirstStarting() {
         return wasFirstStarting;
     }
