@@ -36,6 +36,18 @@ pub(in crate::topic_leader) fn lease_events(
     }
 }
 
+/// Puts the messages back without an attempt.
+pub(super) fn return_deliveries(
+    tokens: Vec<DeliveryToken>,
+    dispatcher: &mut Dispatcher,
+    shared: &mut Shared<'_>,
+    now: Monotonic,
+) {
+    let outcome = LeaseOutcome::Returned;
+    let events = Vec::from_iter(tokens.into_iter().map(|token| LeaseEvent { token, outcome }));
+    lease_events(&events, dispatcher, shared, now);
+}
+
 pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
     let token = event.token;
     let topic = shared.topic;

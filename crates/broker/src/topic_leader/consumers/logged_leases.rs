@@ -9,9 +9,9 @@ use nsquorum_topic::{Channel, ChannelIncarnation, Event, Lease, LeaseChange, Pol
 
 use super::Consumers;
 use super::http_requests::CarriedOut;
-use super::lease_events::{end_logged_lease, lease_events};
+use super::lease_events::{end_logged_lease, return_deliveries};
 use crate::administration::operation::{Consumption, Settling};
-use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
+use crate::consuming::leases::{DeliveryToken, LeaseStep, Settled, Settlement};
 use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::shared::Shared;
 
@@ -45,21 +45,32 @@ impl Consumers {
         shared: &mut Shared<'_>,
         now: Monotonic,
     ) {
+        let mut tokens = Vec::new();
         for poll in polls {
             self.unanswered.add(channel, *poll);
+            tokens.extend(deliveries_of_poll(channel, *poll, None, dispatcher));
         }
-        let Some(served) = dispatcher.channels().get(channel) else {
-            return;
-        };
-        let mut events = Vec::new();
-        for seq in polls.iter().flat_map(|poll| served.polled.received_by(*poll)) {
-            events.extend(served.in_flight.get(&seq).map(|held| LeaseEvent {
-                token: held.token(channel, seq),
-                outcome: LeaseOutcome::Returned,
-            }));
-        }
-        lease_events(&events, dispatcher, shared, now);
+        return_deliveries(tokens, dispatcher, shared, now);
     }
+}
+
+/// What a poll holds. With `request`, only what that request of the poll has got.
+pub(super) fn deliveries_of_poll(
+    channel: ChannelIncarnation,
+    poll: PollId,
+    request: Option<PollId>,
+    dispatcher: &Dispatcher,
+) -> Vec<DeliveryToken> {
+    let Some(served) = dispatcher.channels().get(channel) else {
+        return Vec::new();
+    };
+    let mut tokens = Vec::new();
+    for seq in served.polled.received_by(poll) {
+        if request.is_none() || request == served.polled.holding(seq).and_then(|holding| holding.request) {
+            tokens.extend(served.in_flight.get(&seq).map(|held| held.token(channel, seq)));
+        }
+    }
+    tokens
 }
 
 /// For how long an item begins or extends a lease.
@@ -158,8 +169,7 @@ fn confirm_grant(item: &Settlement, dispatcher: &mut Dispatcher, shared: &mut Sh
         // The lease of a finished message would only keep a place of `max_in_flight`.
         let is_finished = channel.is_some_and(|channel| channel.is_finished(token.seq));
         if is_finished || matches!(item.step, LeaseStep::Begin { .. }) {
-            let outcome = LeaseOutcome::Returned;
-            lease_events(&[LeaseEvent { token, outcome }], dispatcher, shared, now);
+            return_deliveries(vec![token], dispatcher, shared, now);
         }
         return false;
     }

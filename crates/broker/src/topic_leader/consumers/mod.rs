@@ -94,7 +94,6 @@ impl Consumers {
     pub(super) fn step(&mut self, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
         self.expire_orphans(dispatcher, shared, now);
         self.step_http_leases(dispatcher, shared, now);
-        self.stalls.plan(self.http_deadlines.first().is_some(), now);
     }
 
     pub(super) fn wake_at(&self) -> Option<Monotonic> {

@@ -116,7 +116,7 @@ fn leases_of(parked: &Parked, proposed: &ProposedLeases) -> Vec<Lease> {
 }
 
 /// Takes over the deliveries that the poll may be answered with. The others stay with it.
-pub(super) fn begin_leases(
+pub(super) fn lease_deliveries(
     parked: &mut Parked,
     dispatcher: &mut Dispatcher,
     shared: &Shared<'_>,

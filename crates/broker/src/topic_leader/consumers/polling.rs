@@ -13,12 +13,12 @@ use nsquorum_topic::Channel;
 
 use super::Consumers;
 use super::http_leases::{check_http_receive, repeated_poll};
-use super::lease_events::lease_events;
+use super::lease_events::return_deliveries;
+use super::logged_leases::deliveries_of_poll;
 use super::parked_polls::{Parked, PollRequest};
-use super::poll_leases::{begin_leases, end_unused_leases};
+use super::poll_leases::{end_unused_leases, lease_deliveries};
 use crate::administration::operation::Answer;
 use crate::administration::refusals::{no_channel, unavailable};
-use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::consuming::poll::{Poll, PollName};
 use crate::consuming::subscription::SubscriptionOptions;
 use crate::topic_leader::delivery::{Consumer, ConsumerId, Dispatcher, Recipient};
@@ -89,17 +89,9 @@ impl Consumers {
         let Some(channel) = shared.topic.state.channel_by_name(&request.channel) else {
             return;
         };
-        let id = channel.incarnation();
-        let Some(served) = dispatcher.channels().get(id) else {
-            return;
-        };
-        let mut tokens = Vec::new();
-        for seq in served.polled.received_by(request.name.poll) {
-            if served.polled.holding(seq).and_then(|holding| holding.request) == Some(request.name.request) {
-                tokens.extend(served.in_flight.get(&seq).map(|held| held.token(id, seq)));
-            }
-        }
-        give_back(tokens, dispatcher, shared, now);
+        let PollName { poll, request } = request.name;
+        let tokens = deliveries_of_poll(channel.incarnation(), poll, Some(request), dispatcher);
+        return_deliveries(tokens, dispatcher, shared, now);
     }
 
     fn park(
@@ -160,7 +152,7 @@ impl Consumers {
                 return;
             }
             // Other polls may get them. Each round closes one at least.
-            give_back(refused, dispatcher, shared, now);
+            return_deliveries(refused, dispatcher, shared, now);
         }
     }
 
@@ -198,6 +190,7 @@ impl Consumers {
             self.gather(dispatcher, shared, now);
         }
         self.polls.awake = still_awake;
+        self.stalls.plan(self.http_deadlines.first().is_some(), now);
     }
 
     fn next_for(&self, parked: &Parked, dispatcher: &Dispatcher, shared: &Shared<'_>, now: Monotonic) -> Next {
@@ -237,9 +230,8 @@ impl Consumers {
         let Some(mut parked) = self.polls.remove(id) else {
             return;
         };
-        let messages = begin_leases(&mut parked, dispatcher, shared, now);
+        let messages = lease_deliveries(&mut parked, dispatcher, shared, now);
         self.renew_deadline(parked.channel, dispatcher);
-        self.stalls.plan(self.http_deadlines.first().is_some(), now);
         unpark(&parked, dispatcher, shared, now);
         if messages.is_empty() && now < parked.until {
             return self.park(parked.request, parked.poll, parked.until, dispatcher, shared);
@@ -279,16 +271,10 @@ fn unpark(parked: &Parked, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>,
     dispatcher.close_poll(id);
     end_unused_leases(parked, dispatcher, shared);
     let tokens = parked.deliveries.iter().map(|delivery| delivery.token);
-    give_back(tokens.collect(), dispatcher, shared, now);
+    return_deliveries(tokens.collect(), dispatcher, shared, now);
     let left = dispatcher.channels_mut().detach(id);
     // A lone attempt may have waited for this poll's worker.
     if left.is_some_and(|(_, served)| served.consumers.reserved_name().is_some()) {
         dispatcher.dispatch(parked.channel, shared);
     }
-}
-
-fn give_back(tokens: Vec<DeliveryToken>, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
-    let outcome = LeaseOutcome::Returned;
-    let events = Vec::from_iter(tokens.into_iter().map(|token| LeaseEvent { token, outcome }));
-    lease_events(&events, dispatcher, shared, now);
 }
