@@ -85,13 +85,14 @@ def parse() -> argparse.Namespace:
     climbing = commands.add_parser(
         "rates",
         help="processor time and latency of the production set-up beside the peers; takes --earlier before it",
-        description="Leaves SYSTEM.json, rates.txt and rates.svg. With the same --out, it goes on where it stopped.",
+        description="Leaves SYSTEM.json, rates.txt and rates.svg.",
     )
     add_to_rates = climbing.add_argument
     rated = [name for name in rates.SYSTEMS if name != "earlier"]
     add_to_rates("--of", type=some_of(rated), default=rates.DEFAULT_SYSTEMS, help=f"{','.join(rated)} (all but kafka)")
     add_to_rates("--common-rate", type=int, choices=RATES, default=200, metavar="RATE", help="of processor times (200)")
-    add_to_rates("--each", type=at_least(1.0), metavar="SECONDS", help="length of a run (60; 8 for a peer)")
+    add_to_rates("--topics", type=at_least(1), default=rates.TOPICS, help="among which the rate is split (%(default)s)")
+    add_to_rates("--each", type=at_least(1.0), default=8, metavar="SECONDS", help="length of a run (%(default)s)")
     add_to_rates("--warm-up", type=at_least(1.0), metavar="SECONDS", help="longest warm-up (70 to 360, by system)")
     sizing = commands.add_parser("nodes", help="what clusters of several sizes cost, at rest and for a message")
     sizing.add_argument("--sizes", type=at_least(3), nargs="+", default=[3, 9, 15], help="nodes (3 9 15)")
@@ -140,7 +141,7 @@ def new_folder(options: argparse.Namespace) -> Path:
     if "out" in options:
         folder = options.out.absolute()
         folder.mkdir(parents=True, exist_ok=True)
-        if options.command != "rates" and any(folder.iterdir()):
+        if any(folder.iterdir()):
             raise Failure(f"{folder} is not empty: give another --out")
     else:
         runs = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "nsquorum/compare"
@@ -178,14 +179,17 @@ def climb(options: argparse.Namespace) -> bool:
     if options.earlier is not None:
         programs["earlier"] = program(options.earlier, "--earlier")
     folder = new_folder(options)
-    comparison = rates.RateComparison(folder, programs, options.common_rate, options.each, options.warm_up)
-    is_whole = comparison.run([name for name in rates.SYSTEMS if name in programs or name in options.of])
-    if results := rates.read_results(folder):
+    names = [name for name in rates.SYSTEMS if name in programs or name in options.of]
+    load = (options.topics, options.common_rate, options.each, options.warm_up)
+    results = rates.RateComparison(folder, programs, *load).run(names)
+    for result in results:
+        result.save(folder / f"{result.system}.json")
+    if results:
         text = rates_table.markdown(results)
         (folder / "rates.txt").write_text(text, "utf-8")
         (folder / "rates.svg").write_text(rates_chart.svg(results), "utf-8")
         print(text, end="")
-    return is_whole
+    return len(results) == len(names)
 
 
 def soak(options: argparse.Namespace) -> bool:

@@ -1,10 +1,11 @@
-"""Processor time and latency against load, for invoices on 50 topics. Each system has the machine to itself."""
+"""Processor time and latency against load, for invoices. All systems run, and take turns under load."""
 
 import contextlib
 import os
 import shutil
 import sys
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -13,7 +14,7 @@ from cluster import Cluster, Failure
 from comparison import renice_compilers
 from paced_load import PacedLoad, paced_load
 from production import production
-from rates_results import Run, SystemResult, read_result
+from rates_results import Run, SystemResult
 from rates_search import confirm, probe, warm_up
 from systems import STARTERS
 
@@ -29,7 +30,6 @@ class System:
     setup: str
     driver: str  # the load generator's -system
     starter: str | None = None  # of a peer
-    run_seconds: float = 8
     warm_up_seconds_max: float = 70
 
 
@@ -37,9 +37,9 @@ PRODUCTION = "syncs; order, TLS, accounts, encryption, restore points"
 SYNCING = "syncs; no TLS, no encryption"
 UNSYNCED = "does not sync, as by default; no TLS, no encryption"
 SYSTEMS = {
-    "nsquorum": System("nsquorum", PRODUCTION, "nsquorum", run_seconds=60, warm_up_seconds_max=120),
-    "library": System("nsquorum, Go library", PRODUCTION, "library", run_seconds=60, warm_up_seconds_max=120),
-    "earlier": System("an earlier nsquorum", PRODUCTION, "nsquorum", run_seconds=60, warm_up_seconds_max=120),
+    "nsquorum": System("nsquorum", PRODUCTION, "nsquorum", warm_up_seconds_max=120),
+    "library": System("nsquorum, Go library", PRODUCTION, "library", warm_up_seconds_max=120),
+    "earlier": System("an earlier nsquorum", PRODUCTION, "nsquorum", warm_up_seconds_max=120),
     "rabbitmq": System("RabbitMQ", SYNCING, "rabbitmq", starter="rabbitmq"),
     "nats": System("NATS", SYNCING, "nats", starter="nats"),
     "nats-no-fsync": System("NATS, no fsync", UNSYNCED, "nats", starter="nats-no-fsync"),
@@ -51,6 +51,7 @@ DEFAULT_SYSTEMS = [name for name in SYSTEMS if name not in ("earlier", "kafka")]
 
 
 def run_once(load: PacedLoad, label: str, seconds: float, rate: int) -> Run:
+    os.sync()  # what the system before has left unwritten
     figures = load.measure(rate, seconds)
     if not figures["messages"]:
         raise Failure(f"nothing was delivered within {seconds:g} s at {rate}/s")
@@ -69,61 +70,65 @@ def run_once(load: PacedLoad, label: str, seconds: float, rate: int) -> Run:
     return run
 
 
+def take_turns(searches: dict[str, Iterator[Run]]) -> list[str]:
+    """Gives each system one run a round, so that a slow minute of the machine hits all. Returns those that failed."""
+    failed = []
+    unfinished = dict(searches)
+    while unfinished:
+        for name, search in list(unfinished.items()):
+            try:
+                next(search)
+            except StopIteration:
+                del unfinished[name]
+            except (Failure, OSError) as error:
+                print(f"{name} FAILED: {error}", file=sys.stderr)
+                failed.append(name)
+                del unfinished[name]
+    return failed
+
+
 @dataclass
 class RateComparison:
     folder: Path
     programs: dict[str, str]  # builds of nsquorum, by system
+    topics: int
     common_rate: int
-    run_seconds: float | None  # instead of each system's own
+    run_seconds: float
     warm_up_seconds_max: float | None  # instead of each system's own
 
-    def measure(self, name: str, load: PacedLoad) -> SystemResult:
+    def start(self, name: str, running: contextlib.ExitStack) -> PacedLoad:
         system = SYSTEMS[name]
-        seconds = self.run_seconds or system.run_seconds
-        result = SystemResult(name, load.cluster.version, len(os.sched_getaffinity(0)), self.common_rate, seconds)
+        folder = self.folder / "nodes" / name
+        running.callback(shutil.rmtree, folder / "backups", ignore_errors=True)
+        cluster = running.enter_context(Cluster(folder))
+        if system.starter:
+            STARTERS[system.starter](cluster)
+        else:
+            running.enter_context(production(cluster, self.programs[name], self.topics))
+        load = running.enter_context(paced_load(cluster, system.driver, self.topics, PUBLISHERS))
         load.measure(self.common_rate, 1)  # waits until the clients are connected
-        end = time.monotonic() + (self.warm_up_seconds_max or system.warm_up_seconds_max)
-        warming = partial(run_once, load, f"{name}, warm-up", min(seconds, WARM_UP_RUN_SECONDS))
+        return load
+
+    def search(self, result: SystemResult, running: contextlib.ExitStack) -> Iterator[Run]:
+        """Its first turn starts the system, warms it up and probes it. Each further turn is one run."""
+        name = result.system
+        load = self.start(name, running)
+        result.version = load.cluster.version
+        end = time.monotonic() + (self.warm_up_seconds_max or SYSTEMS[name].warm_up_seconds_max)
+        warming = partial(run_once, load, f"{name}, warm-up", min(self.run_seconds, WARM_UP_RUN_SECONDS))
         renice_compilers(load.cluster, -15)
         warm_up(result, warming, lambda: time.monotonic() < end)
         renice_compilers(load.cluster, os.getpriority(os.PRIO_PROCESS, 0))
-        if not result.why_cold():
-            guess = probe(result, partial(run_once, load, f"{name}, probe", min(seconds, PROBE_SECONDS)))
-            confirm(result, partial(run_once, load, name, seconds), guess)
-        return result
+        if result.why_cold():
+            return
+        guess = probe(result, partial(run_once, load, f"{name}, probe", min(self.run_seconds, PROBE_SECONDS)))
+        yield result.probes[-1]
+        yield from confirm(result, partial(run_once, load, name, self.run_seconds), guess)
 
-    def start_and_measure(self, name: str) -> SystemResult:
-        system = SYSTEMS[name]
-        folder = self.folder / "nodes" / f"{name}-{time.strftime('%Y%m%d-%H%M%S')}"
-        os.sync()  # what the system before has left unwritten
-        with contextlib.ExitStack() as stack:
-            stack.callback(shutil.rmtree, folder / "backups", ignore_errors=True)
-            cluster = stack.enter_context(Cluster(folder))
-            if system.starter:
-                STARTERS[system.starter](cluster)
-            else:
-                stack.enter_context(production(cluster, self.programs[name], TOPICS))
-            return self.measure(name, stack.enter_context(paced_load(cluster, system.driver, TOPICS, PUBLISHERS)))
-
-    def run(self, names: list[str]) -> bool:
-        """Returns whether every system has a result. One that fails does not keep the others from running."""
-        for result in read_results(self.folder):
-            if result.common_rate != self.common_rate:
-                raise Failure(f"{self.folder} has results with --common-rate {result.common_rate}: give another --out")
-        is_whole = True
-        for name in names:
-            path = self.folder / f"{name}.json"
-            if path.exists():
-                print(f"{name} is done: delete {path} to measure it again", file=sys.stderr)
-                continue
-            try:
-                self.start_and_measure(name).save(path)
-            except (Failure, OSError) as error:
-                print(f"{name} FAILED: {error}", file=sys.stderr)
-                is_whole = False
-        return is_whole
-
-
-def read_results(folder: Path) -> list[SystemResult]:
-    paths = [folder / f"{name}.json" for name in SYSTEMS]
-    return [read_result(path) for path in paths if path.exists()]
+    def run(self, names: list[str]) -> list[SystemResult]:
+        """A system that fails has no result, and does not keep the others from running."""
+        cores = len(os.sched_getaffinity(0))
+        results = [SystemResult(name, "", cores, self.topics, self.common_rate, self.run_seconds) for name in names]
+        with contextlib.ExitStack() as running:
+            failed = take_turns({result.system: self.search(result, running) for result in results})
+        return [result for result in results if result.system not in failed]

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from html import escape
 
 from chart import STYLE
-from rates import SYSTEMS, TOPICS
+from rates import SYSTEMS
 from rates_results import BOUND_MS, SystemResult
 from rates_table import UNMEASURABLE, highest_rate
 from results import number
@@ -101,7 +101,7 @@ def latencies(published: list[SystemResult]) -> Iterator[str]:
 def svg(results: list[SystemResult]) -> str:
     latencies_top = BARS_TOP + BAR_SPACING * len(results) + 30
     height = latencies_top + PLOT_TOP + PLOT_HEIGHT + 90
-    note = f"JSON of 1 KB on {TOPICS} topics. Three nodes and the client share {results[0].cores} cores."
+    note = f"JSON of 1 KB on {results[0].topics} topics. Three nodes and the client share {results[0].cores} cores."
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" role="img" width="{WIDTH}" viewBox="0 0 {WIDTH} {height}">',
         "<title>Processor time and latency of message queues</title>",

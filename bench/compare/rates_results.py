@@ -5,7 +5,6 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from statistics import mean, median
 
-from cluster import Failure
 from paced_load import KEPT_SHARE
 
 BOUND_MS = 100
@@ -42,6 +41,7 @@ class SystemResult:
     system: str
     version: str
     cores: int
+    topics: int
     common_rate: int
     run_seconds: float
     warm_up: list[Run] = field(default_factory=list)
@@ -53,7 +53,10 @@ class SystemResult:
         return [self.point(rate) for rate in sorted({run.rate for run in self.runs})]
 
     def point(self, rate: int) -> Run:
-        return median_of([run for run in self.runs if run.rate == rate])
+        return median_of(self.runs_at(rate))
+
+    def runs_at(self, rate: int) -> list[Run]:
+        return [run for run in self.runs if run.rate == rate]
 
     def why_cold(self) -> str | None:
         last = self.warm_up[-LEVEL_RUNS:]
@@ -77,17 +80,4 @@ class SystemResult:
         return None
 
     def save(self, path: Path) -> None:
-        """The file appears whole, because a resumed run skips each system that has one."""
-        unfinished = path.with_suffix(".new")
-        unfinished.write_text(json.dumps(asdict(self), indent=1))
-        unfinished.replace(path)
-
-
-def read_result(path: Path) -> SystemResult:
-    try:
-        fields = json.loads(path.read_text("utf-8-sig"))
-        for name in ("warm_up", "probes", "runs"):
-            fields[name] = [Run(**run) for run in fields[name]]
-        return SystemResult(**fields)
-    except (ValueError, KeyError, TypeError) as error:
-        raise Failure(f"{path} is no result of `rates`: {error}") from error
+        path.write_text(json.dumps(asdict(self), indent=1))

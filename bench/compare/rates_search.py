@@ -1,12 +1,12 @@
 """Chooses the rates at which a system is warmed up, probed and measured."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from rates_results import BOUND_MS, JIT_SHARE_MAX, Run, SystemResult
 
 # Each is about a quarter above the one before.
 RATES = [scale * rate for scale in (1, 10, 100) for rate in (50, 64, 80, 100, 125, 160, 200, 250, 320, 400)]
-RUNS = 3
+RUNS = 5
 # This bounds the time for a system whose guess was too low. After one that was too high, the search goes on to the end.
 CLIMBED_RATES_MAX = 4
 # Makes one run at a rate.
@@ -42,22 +42,26 @@ def probe(result: SystemResult, run_at: Runner) -> int:
     return RATES[-1]
 
 
-def confirm(result: SystemResult, run_at: Runner, guess: int) -> None:
-    """Measures the common rate, and then the rates around the guess.
+def rates_to_confirm(result: SystemResult, guess: int) -> Iterator[int]:
+    """The common rate, and then the rates around the guess. The caller adds a rate's runs before it takes the next.
 
     Noise can lift a median over the bound too, so only a rate at which every run misses ends the climb.
     """
-
-    def measure(rate: int) -> list[Run]:
-        if not any(run.rate == rate for run in result.runs):
-            result.runs += [run_at(rate) for _ in range(RUNS)]
-        return [run for run in result.runs if run.rate == rate]
-
-    measure(result.common_rate)
+    yield result.common_rate
     for steps in range(CLIMBED_RATES_MAX):
-        if not any(run.meets_bound() for run in measure(shifted(guess, steps))):
+        rate = shifted(guess, steps)
+        yield rate
+        if not any(run.meets_bound() for run in result.runs_at(rate)):
             break
     for rate in reversed(RATES[: RATES.index(guess)]):
         if any(point.rate > rate and point.meets_bound() for point in result.points()):
             break
-        measure(rate)
+        yield rate
+
+
+def confirm(result: SystemResult, run_at: Runner, guess: int) -> Iterator[Run]:
+    """Pauses after each run, so that the systems can take turns."""
+    for rate in rates_to_confirm(result, guess):
+        while len(result.runs_at(rate)) < RUNS:
+            result.runs.append(run_at(rate))
+            yield result.runs[-1]

@@ -41,7 +41,7 @@ def details(result: SystemResult) -> Iterator[str]:
     yield row("messages/s", "p50, ms", "p99, ms (range)", "processor ms per message", "MiB in all")
     yield "|---:|---:|---:|---:|---:|"
     for point in result.points():
-        p99s = [run.p99_ms for run in result.runs if run.rate == point.rate]
+        p99s = [run.p99_ms for run in result.runs_at(point.rate)]
         p99 = f"{number(point.p99_ms)} ({number(min(p99s))} to {number(max(p99s))})"
         yield row(f"{point.rate:,}", number(point.p50_ms), p99, number(point.cpu_us / 1000), number(point.rss_mib))
 

@@ -1,19 +1,17 @@
-"""Which figures are published, which rates are measured, and what a resumed run does."""
+"""Which figures are published, which rates are measured, and how the systems take turns."""
 
 import contextlib
 import io
-import tempfile
 import unittest
 from dataclasses import replace
 from pathlib import Path
-from unittest import mock
 from xml.etree import ElementTree
 
 import tomllib
 
 from cluster import Failure
 from production import node_settings, topic_settings
-from rates import SYSTEMS, RateComparison, read_results
+from rates import SYSTEMS, take_turns
 from rates_chart import svg
 from rates_results import Run, SystemResult
 from rates_search import confirm, probe, warm_up
@@ -28,7 +26,7 @@ def run(rate=200, p99_ms=10, cpu_us=4560, jit_share=0):
 
 def result(p99s_ms, system="nats"):
     runs = [run(rate, p99_ms) for rate, p99_ms in p99s_ms.items()]
-    return SystemResult(system, "1", 2, 200, 8, warm_up=[run()] * 3, runs=runs)
+    return SystemResult(system, "1", 2, 50, 200, 8, warm_up=[run()] * 3, runs=runs)
 
 
 def with_knee(knee):
@@ -87,25 +85,25 @@ class Searching(unittest.TestCase):
     def test_the_knee_is_found_although_the_probes_err(self):
         for knee, probed in [(100, 100), (200, 200), (1000, 1000), (800, 1600), (1250, 800)]:
             measured = result({})
-            confirm(measured, with_knee(knee), probe(measured, with_knee(probed)))
+            list(confirm(measured, with_knee(knee), probe(measured, with_knee(probed))))
             self.assertIsNone(measured.why_unmeasurable())
             self.assertEqual(highest_rate(measured), f"{knee:,}")
-            self.assertEqual(len(measured.runs), 3 * len(measured.points()))
+            self.assertEqual(len(measured.runs), 5 * len(measured.points()))
 
     def test_a_search_that_ends_below_the_knee_says_so(self):
         measured = result({})
-        confirm(measured, with_knee(8000), 400)
+        list(confirm(measured, with_knee(8000), 400))
         self.assertEqual(highest_rate(measured), "at least 800")
 
     def test_a_search_that_begins_far_above_the_knee_finds_it(self):
         measured = result({})
-        confirm(measured, with_knee(400), 2000)
+        list(confirm(measured, with_knee(400), 2000))
         self.assertEqual(highest_rate(measured), "400")
 
     def test_a_noisy_miss_does_not_end_the_climb(self):
-        p99s_ms = {200: [10] * 3, 400: [150, 20, 150], 500: [30, 150, 30], 640: [200] * 3}
+        p99s_ms = {200: [10] * 5, 400: [150] * 4 + [20], 500: [30] * 4 + [150], 640: [200] * 5}
         measured = result({})
-        confirm(measured, lambda rate: run(rate, p99s_ms[rate].pop()), 400)
+        list(confirm(measured, lambda rate: run(rate, p99s_ms[rate].pop()), 400))
         self.assertEqual(highest_rate(measured), "500 (noisy)")
 
     def test_one_stall_does_not_end_the_probes(self):
@@ -125,18 +123,19 @@ class Searching(unittest.TestCase):
 
 
 class Running(unittest.TestCase):
-    def test_a_second_run_measures_only_what_has_failed(self):
-        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.enterContext(contextlib.redirect_stderr(io.StringIO()))
-        comparison = RateComparison(folder, {}, 200, None, None)
-        rabbitmq = result(RISING, "rabbitmq")
-        nats = result(RISING, "nats")
-        with mock.patch.object(comparison, "start_and_measure", side_effect=[Failure("lost"), nats, rabbitmq]):
-            self.assertFalse(comparison.run(["rabbitmq", "nats"]))
-            self.assertTrue(comparison.run(["rabbitmq", "nats"]))
-        self.assertEqual(read_results(folder), [rabbitmq, nats])
-        with self.assertRaisesRegex(Failure, "--common-rate 200"):
-            replace(comparison, common_rate=100).run([])
+    def test_the_systems_take_turns_and_outlast_one_that_fails(self):
+        turns = []
+
+        def search(name, runs, fails=False):
+            for _ in range(runs):
+                turns.append(name)
+                yield run()
+            if fails:
+                raise Failure("lost")
+
+        with contextlib.redirect_stderr(io.StringIO()):
+            failed = take_turns({"a": search("a", 2), "b": search("b", 1, fails=True), "c": search("c", 3)})
+        self.assertEqual(("".join(turns), failed), ("abcacc", ["b"]))
 
     def test_the_production_page_gives_what_the_chart_claims(self):
         node = tomllib.loads(node_settings(Path("/bench")))
