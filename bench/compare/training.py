@@ -66,4 +66,6 @@ def run(program: str, folder: Path) -> None:
         for kind in ("json", "xml"):
             print(f"training: {kind} with TLS, accounts and encryption", file=sys.stderr)
             load(cluster, SECONDS, f"{BILLING} -topics=50", kind)
+        print("training: the Go library", file=sys.stderr)
+        load(cluster, 2 * SECONDS, f"{BILLING} -topics=50 -system=library", "json")
         cluster.stop()
