@@ -117,10 +117,8 @@ func (c *cluster) seekLeader(ctx context.Context, topic string) {
 		// A probe leaves most of the call's time to the request itself.
 		limit = smaller(limit, time.Until(deadline)/4)
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	name, headers := c.membership.headers(next, false, nil)
-	answer, failed := next.send(ctx, ping.encode(next.authority, c.token.get(), headers+seeksLeaderHeader), limit)
+	answer, failed := c.ping(ctx, next, headers+seeksLeaderHeader, limit)
 	if failed == nil {
 		c.membership.noteAnswer(next, name, answer, false)
 	}
@@ -133,6 +131,12 @@ func (c *cluster) seekLeader(ctx context.Context, topic string) {
 		// No topic leaves the node, which may only be slow.
 		c.skippedUntil[next] = time.Now().Add(skipFailedFor)
 	}
+}
+
+func (c *cluster) ping(ctx context.Context, target *node, headers string, limit time.Duration) (*response, *failure) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return target.send(ctx, ping.encode(target.authority, c.token.get(), headers), limit)
 }
 
 // beginProbe returns the node to try next, or nil if the topic stays. Concurrent requests stay where they are served.

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -13,8 +12,6 @@ import (
 // decides whether it is that cluster, or its successor after a restore.
 type membership struct {
 	log Logger
-	// Whether the first address has answered 503 without naming a cluster. Then it is asked with the others.
-	wasFirstStarting atomic.Bool
 
 	mu sync.Mutex
 	// It is empty until a cluster has served the client, or the addresses have agreed on one.
@@ -26,18 +23,17 @@ type membership struct {
 // checkAgreement lets a client without a cluster go past its first address only if most nodes that answer name a
 // cluster, and all the same one. Otherwise a stale address would win whenever the first one is down.
 func (c *cluster) checkAgreement(ctx context.Context, target *node) *failure {
-	asked := c.nodes[1:]
-	if c.membership.wasFirstStarting.Load() {
-		asked = c.nodes
-	}
-	if name, _ := c.membership.headers(target, false, nil); name != "" || target == c.nodes[0] || len(asked) < 2 {
+	if name, _ := c.membership.headers(target, false, nil); name != "" || target == c.nodes[0] {
 		return nil
 	}
 	var name string
 	var claims []string
 	homes, names := map[*node]bool{}, map[string]bool{}
-	for _, node := range asked {
-		answer, failed := node.send(ctx, ping.encode(node.authority, c.token.get(), "X-NSQ-Cluster: unknown\r\n"), silenceMax)
+	// The first address has failed before, so it gets less time.
+	limit := probeMax
+	for _, node := range c.nodes {
+		answer, failed := c.ping(ctx, node, "X-NSQ-Cluster: unknown\r\n", limit)
+		limit = silenceMax
 		if failed != nil || answer.Header.Get("X-Nsq-Cluster") == "" {
 			continue
 		}
@@ -85,9 +81,6 @@ func (m *membership) headers(target *node, haveAllFailed bool, rejections map[*n
 // noteAnswer takes any answer to a request that has carried the name sent.
 func (m *membership) noteAnswer(from *node, sent string, answer *response, mayName bool) (isLateStranger bool) {
 	name := answer.Header.Get("X-Nsq-Cluster")
-	if mayName && name == "" && answer.isFromNode() && answer.StatusCode == http.StatusServiceUnavailable {
-		m.wasFirstStarting.Store(true)
-	}
 	var lines postponed
 	defer lines.log()
 	m.mu.Lock()

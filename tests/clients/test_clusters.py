@@ -14,7 +14,7 @@ from proxy import Answer, HeldAnswer, Proxy, node_error, pass_on, with_short_wai
 
 FOLLOWS = "follows another cluster"
 BELONGS = "belongs to another cluster"
-# It stores nothing and names no cluster. With status 503 it would be a node that starts.
+# It stores nothing and names no cluster.
 DOWN = node_error(500, "DISK_FULL")
 STARTING = Answer(500, b"NOK - the node is recovering", {"X-NSQ-Cluster": "unknown"})
 RECOVERING = node_error(503, "RECOVERING")
@@ -109,13 +109,13 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = DOWN
+            first.usual_step = first.ping_step = DOWN
             expect(client_of(driver, first, stale, third).publish(topic, "x", timeout=1), outcome="not stored")
             third.pings.clear()
             call = client_of(driver, first, stale, third).begin_publish(topic, "first")
             worker = client_of(driver, first, stale, third).worker(topic)
             wait_for("two rounds of pings for each client", lambda: len(third.pings) >= 2 * ROUNDS)
-            self.assertEqual(stale.requests + third.requests + first.pings, [])
+            self.assertEqual(stale.requests + third.requests, [])
             self.assertEqual({ping.headers["X-NSQ-Cluster"] for ping in stale.pings}, {"unknown"})
             first.usual_step = with_short_wait
             expect(call.take(), outcome="ok")
@@ -128,7 +128,7 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = DOWN
+            first.usual_step = first.ping_step = DOWN
             third.ping_step = STARTING
             stale.ping_step = None
             call = client_of(driver, first, stale, third).begin_publish(topic, "x")
@@ -174,15 +174,24 @@ class Clusters(unittest.TestCase):
 
         play(self, scene)
 
-    def test_a_new_client_uses_its_second_address_once_a_starting_first_one_is_down(self):
+    def test_a_new_client_asks_its_first_address_again_after_a_failure(self):
+        def scene(driver):
+            topic = self.topic_also_in(self.other)
+            first, stale = address_of(self.own), address_of(self.other)
+            first.script = iter([DOWN])
+            expect(client_of(driver, first, stale).publish(topic, "x"), outcome="ok")
+            self.assertEqual(stale.requests, [])
+
+        play(self, scene)
+
+    def test_a_new_client_passes_a_first_address_that_falls_silent(self):
         def scene(driver):
             topic = self.own.new_topic()
             first, second = address_of(self.own), address_of(self.own)
-            first.usual_step, first.ping_step = RECOVERING, STARTING
-            call = client_of(driver, first, second).begin_publish(topic, "x")
-            wait_for("a round", lambda: first.pings)
-            first.usual_step = first.ping_step = DOWN
-            expect(call.take(), outcome="ok")
+            first.usual_step, first.ping_step = RECOVERING, HeldAnswer()
+            self.addCleanup(first.ping_step.released.set)
+            # Other addresses may be silent for 6 s.
+            expect(client_of(driver, first, second).publish(topic, "x", timeout=5.9), outcome="ok")
 
         play(self, scene)
 
@@ -207,26 +216,26 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, third = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = DOWN
+            first.usual_step = first.ping_step = DOWN
             stale.ping_step = None
             expect(client_of(driver, first, stale, third).publish(topic, "x"), outcome="ok")
             self.assertEqual([request.answer.status for request in stale.requests], [421])
-            self.assertEqual([len(proxy.pings) for proxy in (first, third)], [0, 1])
+            self.assertEqual([len(proxy.pings) for proxy in (first, third)], [1, 1])
             self.expect_untouched(self.other, topic)
 
         play(self, scene)
 
-    def test_a_new_client_goes_on_without_a_name_if_no_address_gives_one_or_it_has_only_two(self):
+    def test_a_new_client_goes_on_without_a_name_if_no_address_gives_one(self):
         def scene(driver):
             topic = self.own.new_topic()
-            for count, pings in [(2, 0), (3, 1)]:
+            for count in (2, 3):
                 first, *others = [address_of(self.own) for _ in range(count)]
-                first.usual_step = DOWN
+                first.usual_step = first.ping_step = DOWN
                 for proxy in others:
                     proxy.ping_step = DOWN
                 expect(client_of(driver, first, *others).publish(topic, "x"), outcome="ok")
                 self.assertEqual([request.headers["X-NSQ-Cluster"] for request in others[0].requests], [None])
-                self.assertEqual({len(proxy.pings) for proxy in others}, {pings})
+                self.assertEqual({len(proxy.pings) for proxy in others}, {1})
 
         play(self, scene)
 
@@ -234,7 +243,7 @@ class Clusters(unittest.TestCase):
         def scene(driver):
             topic = self.topic_also_in(self.other)
             first, stale, slow = address_of(self.own), address_of(self.other), address_of(self.own)
-            first.usual_step = DOWN
+            first.usual_step = first.ping_step = DOWN
             slow.ping_step = HeldAnswer()
             self.addCleanup(slow.ping_step.released.set)
             shop = client_of(driver, first, stale, slow)
@@ -305,6 +314,7 @@ class Clusters(unittest.TestCase):
             topic = self.topic_also_in(self.other)
             held = HeldAnswer()
             stale, home = Proxy(self.other, "/", [held, DOWN]), address_of(self.own)
+            stale.ping_step = DOWN
             shop = client_of(driver, stale, home)
             late = shop.begin_publish(topic, "late")
             wait_for("the held answer", held.arrived.is_set)

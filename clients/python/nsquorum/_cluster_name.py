@@ -3,7 +3,6 @@
 import logging
 from collections.abc import Mapping
 
-from ._failures import is_from_node
 from ._http import Response
 from ._settings import Node
 
@@ -17,8 +16,6 @@ class ClusterName:
 
     def __init__(self) -> None:
         self.text: str | None = None
-        # Whether the first address has answered 503 without naming a cluster. Then it is asked with the others.
-        self.was_first_starting = False
         # The addresses at which an answer has had this name.
         self._homes: set[Node] = set()
         self._logged_strangers: set[Node] = set()
@@ -28,8 +25,6 @@ class ClusterName:
 
     def note_response(self, node: Node, sent: str | None, response: Response, may_name: bool) -> None:
         answered = response.headers.get(NAME_HEADER.lower())
-        if may_name and not answered and response.status == 503 and is_from_node(response):
-            self.was_first_starting = True
         # The late answer to a request with an earlier name changes nothing.
         if may_name and answered and answered != sent and self.text == sent:
             self.text = answered

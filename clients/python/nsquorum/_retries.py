@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._cluster import SEEKS_LEADER, SILENCE_MAX_S, Cluster, ping
+from ._cluster import PROBE_MAX_S, SEEKS_LEADER, SILENCE_MAX_S, Cluster, ping
 from ._cluster_name import NAME_HEADER
 from ._failures import Failure, Kind, result_of
 from ._health import Contact
@@ -147,11 +147,13 @@ class Call:
 
     async def _check_agreement(self, target: Node) -> Failure | None:
         """Any address but the first may be stale. So a client without a cluster takes the one that most nodes name."""
-        asked = self.cluster.nodes if self.cluster.name.was_first_starting else self.cluster.nodes[1:]
-        if self.cluster.name.text or target is self.cluster.nodes[0] or len(asked) < 2:
+        nodes = self.cluster.nodes
+        if self.cluster.name.text or target is nodes[0]:
             return None
-        answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, self.deadline) for node in asked}
-        names = {node: name for node in asked if (name := answers[node].headers.get(NAME_HEADER.lower()))}
+        # The first address has failed before, so it gets less time.
+        ends = dict.fromkeys(nodes, self.deadline) | {nodes[0]: min(self.deadline, time.monotonic() + PROBE_MAX_S)}
+        answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, ends[node]) for node in nodes}
+        names = {node: name for node in nodes if (name := answers[node].headers.get(NAME_HEADER.lower()))}
         homes = [node for node, name in names.items() if name != "unknown"]
         if len({names[node] for node in homes}) > 1 or (names and 2 * len(homes) <= len(names)):
             claims = {node.authority: name for node, name in names.items()}

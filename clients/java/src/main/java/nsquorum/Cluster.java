@@ -35,16 +35,17 @@ final class Cluster {
         return response;
     }
 
-    /** A client without a name would join any cluster. So all further addresses must agree before it uses one. */
+    /** A client without a name would join any cluster. So its addresses must agree before it passes the first. */
     void checkAgreement(Node target, long deadline, BooleanSupplier isCancelled) throws Failure {
-        List<Node> asked = name.wasFirstStarting() ? nodes : nodes.subList(1, nodes.size());
-        if (name.isKnown() || asked.size() < 2 || target.equals(nodes.get(0))) {
+        if (name.isKnown() || target.equals(nodes.get(0))) {
             return;
         }
         Map<Node, String> names = new LinkedHashMap<>();
-        for (Node node : asked) {
+        for (Node node : nodes) {
+            // The first address has failed before, so it gets less time.
+            long end = node.equals(nodes.get(0)) ? Math.min(deadline, Time.now() + PROBE_MAX_MS) : deadline;
             try {
-                Response response = pools.get(node).send(ClusterName.QUESTION, token.value(), deadline);
+                Response response = pools.get(node).send(ClusterName.QUESTION, token.value(), end);
                 names.put(node, response.headers().get(ClusterName.HEADER));
             } catch (Failure noAnswer) {
                 // The address does not count.

@@ -16,12 +16,6 @@ final class ClusterName {
     private final Set<Node> reportedStrangers = ConcurrentHashMap.newKeySet();
     // Null until a cluster has served the client, or its addresses have agreed on one.
     private volatile String name;
-    private volatile boolean wasFirstStarting;
-
-    /** Whether the first address has answered 503 without naming a cluster. Then it is asked with the others. */
-    boolean wasFirstStarting() {
-        return wasFirstStarting;
-    }
 
     boolean isKnown() {
         return name != null;
@@ -51,9 +45,6 @@ final class ClusterName {
     void noteAnswer(Request sent, Node node, boolean isFirst, Response response) throws Failure {
         String sentName = sent.headers().get(HEADER);
         String answered = response.isFromNode() ? response.headers().get(HEADER) : null;
-        if (isFirst && answered == null && response.isFromNode() && response.status() == 503) {
-            wasFirstStarting = true;
-        }
         if (answered != null && learn(sentName, answered, node, response.status() == 200 || isFirst && !isKnown())) {
             Log.warning("the client follows another cluster, which has answered at %s", node.authority());
         }
