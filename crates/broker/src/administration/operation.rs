@@ -90,10 +90,15 @@ impl Consumption {
         }
     }
 
-    /// Whether it only begins or extends leases.
-    pub(crate) fn only_holds(&self) -> bool {
+    /// Whether its answer says that a handler's result is stored.
+    pub(crate) fn has_results(&self) -> bool {
         let holds = |item: &Settlement| matches!(item.step, LeaseStep::Begin { .. } | LeaseStep::Extend(_));
-        matches!(self, Self::Settle(Settling { items, .. }) if items.iter().all(holds))
+        match self {
+            Self::Settle(settling) => !settling.items.iter().all(holds),
+            Self::NoteFailure(..) => true,
+            // A report comes before the renewals of its request, which must not wait for a disk.
+            Self::Unanswered(_) => false,
+        }
     }
 }
 

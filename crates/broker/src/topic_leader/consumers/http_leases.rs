@@ -90,7 +90,7 @@ impl Consumers {
         let grant = leases_to_log(&request, dispatcher, shared);
         let is_sure = shared.context.is_confirmed
             && grant.is_none()
-            && request.said.only_holds()
+            && !request.said.has_results()
             && request.result.as_ref().is_ok_and(|done| !done.contains(&Settled::LOST));
         if is_sure {
             return self.answer(request, dispatcher, shared, now);

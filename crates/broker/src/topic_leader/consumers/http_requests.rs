@@ -74,7 +74,7 @@ pub(super) struct HttpRequests {
     arrived: Vec<Arrived>,
     /// By their numbers.
     storing: BTreeMap<u64, Storing>,
-    /// Those that only begin or extend leases. They do not wait behind FINs, which a backup can hold back.
+    /// Those without results. They do not wait behind FINs, which a backup can hold back.
     holding: VecDeque<Storing>,
     last_number: u64,
     /// Of all requests here.
@@ -112,7 +112,7 @@ impl HttpRequests {
             is_stored: true,
             awaited,
         };
-        if storing.request.said.only_holds() {
+        if !storing.request.said.has_results() {
             return self.holding.push_back(storing);
         }
         self.last_number += 1;

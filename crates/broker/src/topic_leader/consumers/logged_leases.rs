@@ -50,6 +50,9 @@ impl Consumers {
             self.unanswered.add(channel, *poll);
             tokens.extend(deliveries_of_poll(channel, *poll, None, dispatcher));
         }
+        if !tokens.is_empty() {
+            shared.pipeline.want_batch();
+        }
         return_deliveries(tokens, dispatcher, shared, now);
     }
 }

@@ -357,6 +357,17 @@ fn the_messages_of_an_unanswered_poll_return_at_once_also_if_it_is_still_on_its_
 }
 
 #[test]
+fn a_report_of_an_unanswered_poll_waits_for_no_disk() {
+    let mut rig = receiving(ORDER);
+    rig.receive_as(7);
+    let report = Consumption::Unanswered(Vec::from_iter(PollId::new(7)));
+    let mut answer = rig.start_operation(Operation::Consume("billing".parse().unwrap(), report));
+    rig.propose();
+    assert!(is_done(&mut answer));
+    assert_eq!(rig.leased(), [1], "the end of its lease is not applied yet");
+}
+
+#[test]
 fn a_lease_that_is_applied_after_its_end_is_ended_again() {
     let mut rig = receiving(ORDER);
     let token = rig.deliver_to_poll();
