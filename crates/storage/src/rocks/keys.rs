@@ -86,3 +86,56 @@ impl PurgeMarks {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use nsquorum_environment::Environment;
+    use rocksdb::WriteBatch;
+
+    use super::*;
+    use crate::options::StoreOptions;
+    use crate::rocks::database::Database;
+    use crate::rocks::vault::Vault;
+
+    /// RocksDB's default slows writes down at 20 files, and stops them at 36.
+    const FLUSHES: usize = 40;
+
+    /// Returns how many of the writes were taken.
+    fn write_and_flush(database: &Database) -> usize {
+        let reader = database.reader().unwrap();
+        let key = layout::row_key(GroupId::new(1), b"key");
+        let row = KeyRow {
+            index: LogIndex::new(1),
+            seq: 1,
+            age: Duration::ZERO,
+            length: 1,
+            crc32c: 0,
+        };
+        let mut taken = 0;
+        for _ in 0..FLUSHES {
+            let mut batch = WriteBatch::default();
+            batch.put_cf(reader.keys(), &key, layout::encode_key_row(&key, &row));
+            taken += usize::from(reader.write_synced(batch).unwrap().is_none());
+            reader.flush().unwrap();
+        }
+        taken
+    }
+
+    #[test]
+    fn writes_go_on_while_no_compaction_ends() {
+        let (folder, marks) = (tempfile::tempdir().unwrap(), PurgeMarks::default());
+        let options = StoreOptions::new(folder.path(), Environment::system());
+        let database = Database::open(folder.path(), &options, &marks, Vault::default()).unwrap();
+        let (done, taken) = mpsc::channel();
+        std::thread::scope(|threads| {
+            // Each compaction of the keys waits for this lock.
+            let _blocking = marks.0.write();
+            threads.spawn(|| done.send(write_and_flush(&database)));
+            assert_eq!(taken.recv_timeout(Duration::from_secs(60)), Ok(FLUSHES));
+            assert_eq!(database.reader().unwrap().tables().unwrap().len(), FLUSHES);
+        });
+    }
+}
