@@ -16,7 +16,7 @@ const PERIOD_MAX: Duration = Duration::from_millis(45);
 const USED_SHARE_MAX: f64 = 0.75;
 /// It is also short if its threads wait longer for a processor than this multiple of the time that they run. They wake
 /// in bursts, so three nodes on two cores reach that when a quarter of the machine is idle.
-const WAIT_SHARE_MAX: f64 = 1.4;
+const WAIT_SHARE_MAX: f64 = 2.0;
 /// The period shrinks only below this share of both bounds. In between it stays, so that it does not swing.
 const SHRINKS_BELOW: f64 = 0.85;
 /// The period doubles above this multiple of a bound.
