@@ -72,13 +72,38 @@ impl StoreOptions {
         }
     }
 
-    /// Scales memtables and caches to the memory that storage may use, in bytes: an eighth for the two memtables
-    /// (between 2 MiB and 256 MiB each), a thirty-second for written entries, and an eighth for blocks. Larger
-    /// memtables and more entries were measured to gain no speed.
+    /// Scales memtables and caches to the memory that storage may use, in bytes: at most an eighth for the two
+    /// memtables, a thirty-second for written entries, and an eighth for blocks. Larger memtables and more entries were
+    /// measured to gain no speed.
     pub fn memory_budget(mut self, bytes: u64) -> Self {
-        self.memtable_bytes = (bytes / 16).clamp(2 * MIB, 256 * MIB);
+        let memtable_max = (bytes / 16).clamp(2 * MIB, 256 * MIB);
+        // Replicas get the same writes. With memtables of one size, they would all flush and compact at the same time.
+        self.memtable_bytes = memtable_max - self.environment.random.below(memtable_max / 4);
         self.cache_bytes = (bytes / 32).clamp(MIB, 256 * MIB);
         self.block_cache_bytes = (bytes / 8).clamp(MIB, 64 * MIB);
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use nsquorum_environment::SeededRandom;
+
+    use super::*;
+
+    #[test]
+    fn nodes_with_the_same_budget_get_memtables_of_different_sizes_within_it() {
+        let size_with = |seed| {
+            let environment = Environment {
+                random: Arc::new(SeededRandom::new(seed)),
+                ..Environment::system()
+            };
+            let options = StoreOptions::new("data", environment).memory_budget(128 * MIB);
+            options.memtable_bytes
+        };
+        let sizes = BTreeSet::from([1, 2, 3].map(size_with));
+        assert_eq!(sizes.range(6 * MIB..=8 * MIB).count(), 3);
     }
 }
