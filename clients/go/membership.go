@@ -5,13 +5,18 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
+
+const halvingsMax = 4
 
 // A membership keeps a client with the cluster that has first served it. Each request names that cluster, and the node
 // decides whether it is that cluster, or its successor after a restore.
 type membership struct {
 	log Logger
+	// Each call that ends while the addresses are asked halves the first one's time, so that short calls get past it.
+	halvings atomic.Int32
 
 	mu sync.Mutex
 	// It is empty until a cluster has served the client, or the addresses have agreed on one.
@@ -29,8 +34,8 @@ func (c *cluster) checkAgreement(ctx context.Context, target *node) *failure {
 	var name string
 	var claims []string
 	homes, names := map[*node]bool{}, map[string]bool{}
-	// The first address has failed before, so it gets less time.
-	limit := probeMax
+	halvings := c.membership.halvings.Load()
+	limit := probeMax >> halvings
 	for _, node := range c.nodes {
 		answer, failed := c.ping(ctx, node, "X-NSQ-Cluster: unknown\r\n", limit)
 		limit = silenceMax
@@ -45,8 +50,12 @@ func (c *cluster) checkAgreement(ctx context.Context, target *node) *failure {
 	}
 	// A dial can notice the deadline before the context does.
 	if deadline, ok := ctx.Deadline(); ctx.Err() != nil || (ok && time.Until(deadline) <= 0) {
+		if halvings < halvingsMax {
+			c.membership.halvings.Store(halvings + 1)
+		}
 		return &failure{code: "NO_ANSWER", detail: "the call has ended while it asked the addresses for their cluster"}
 	}
+	c.membership.halvings.Store(0)
 	if len(names) > 1 || (len(claims) > 0 && 2*len(homes) <= len(claims)) {
 		detail := "the addresses are starting or belong to different clusters, so the client waits: "
 		return &failure{code: "OTHER_CLUSTER", detail: detail + strings.Join(claims, ", "), isAnswerOfNode: true}

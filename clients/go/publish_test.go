@@ -80,7 +80,7 @@ func TestCallersThatKeepCancellingLeaveANodeThatHangs(t *testing.T) {
 	hanging := newFakeNode(t, func(_ http.ResponseWriter, request *http.Request) { <-request.Context().Done() })
 	queue := newClient(t, nsquorum.Config{Servers: []string{hanging.URL, newFakeNode(t, answerOK).URL}})
 	var err error
-	for i := 0; i < 8; i++ {
+	for i := 0; i < 12; i++ {
 		ctx, cancel := context.WithCancel(context.Background())
 		time.AfterFunc(time.Second, cancel)
 		if _, err = queue.Publish(ctx, "invoices", []byte("RE-17"), nil); err == nil {

@@ -33,6 +33,8 @@ class Cluster:
     def __init__(self, nodes: list[Node], prefer_leader: bool) -> None:
         self.nodes = nodes
         self.name = ClusterName()
+        # Each call that ends while the addresses are asked halves the first one's time, so that short calls pass it.
+        self.first_limit_s: float = PROBE_MAX_S
         self.resends = Resends()
         self.routes = Routes(nodes, prefer_leader)
         # How long cancelled requests have waited in all, since the node's latest answer.

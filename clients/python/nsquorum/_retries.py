@@ -30,6 +30,7 @@ TICK_S = 0.1
 BUDGET_MAX = 20
 BUDGET_PER_S = 2
 FAILURES_PER_WARNING = 5
+FIRST_LIMIT_MIN_S = PROBE_MAX_S / 16
 
 
 class Budget:
@@ -150,17 +151,21 @@ class Call:
         nodes = self.cluster.nodes
         if self.cluster.name.text or target is nodes[0]:
             return None
-        # The first address has failed before, so it gets less time.
-        ends = dict.fromkeys(nodes, self.deadline) | {nodes[0]: min(self.deadline, time.monotonic() + PROBE_MAX_S)}
-        answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, ends[node]) for node in nodes}
+        limit_s = self.cluster.first_limit_s
+        ends = dict.fromkeys(nodes, self.deadline) | {nodes[0]: min(self.deadline, time.monotonic() + limit_s)}
+        try:
+            answers = {node: await ping(self.transport, node, {NAME_HEADER: "unknown"}, ends[node]) for node in nodes}
+        finally:
+            self.cluster.first_limit_s = max(limit_s / 2, FIRST_LIMIT_MIN_S)
+        if time.monotonic() + TICK_S >= self.deadline:
+            return Failure(Kind.ELSEWHERE, "NO_ANSWER", "the time ran out while asking the addresses for their cluster")
+        self.cluster.first_limit_s = PROBE_MAX_S
         names = {node: name for node in nodes if (name := answers[node].headers.get(NAME_HEADER.lower()))}
         homes = [node for node, name in names.items() if name != "unknown"]
         if len({names[node] for node in homes}) > 1 or (names and 2 * len(homes) <= len(names)):
             claims = {node.authority: name for node, name in names.items()}
             detail = f"the addresses are starting or belong to different clusters, so the client waits: {claims}"
             return Failure(Kind.ELSEWHERE, "OTHER_CLUSTER", detail, is_answer_of_node=True)
-        if time.monotonic() + TICK_S >= self.deadline:
-            return Failure(Kind.ELSEWHERE, "NO_ANSWER", "the time ran out while asking the addresses for their cluster")
         for node in homes:
             self.cluster.name.note_response(node, None, answers[node], may_name=True)
         return None

@@ -10,6 +10,7 @@ import java.util.stream.Collectors;
 /** The nodes, and what all calls of a client know about them. */
 final class Cluster {
     private static final long PROBE_MAX_MS = 1000;
+    private static final long FIRST_LIMIT_MIN_MS = PROBE_MAX_MS / 16;
 
     final List<Node> nodes;
     // Where a call begins if its topic has no node of its own.
@@ -18,6 +19,8 @@ final class Cluster {
     final ClusterName name = new ClusterName();
     final Token token;
     final Map<Node, Pool> pools;
+    // Each call that ends while the addresses are asked halves the first one's time, so that short calls get past it.
+    private volatile long firstLimitMs = PROBE_MAX_MS;
 
     Cluster(List<Node> nodes, boolean prefersLeader, Token token) {
         this.nodes = nodes;
@@ -41,9 +44,9 @@ final class Cluster {
             return;
         }
         Map<Node, String> names = new LinkedHashMap<>();
+        long limitMs = firstLimitMs;
         for (Node node : nodes) {
-            // The first address has failed before, so it gets less time.
-            long end = node.equals(nodes.get(0)) ? Math.min(deadline, Time.now() + PROBE_MAX_MS) : deadline;
+            long end = node.equals(nodes.get(0)) ? Math.min(deadline, Time.now() + limitMs) : deadline;
             try {
                 Response response = pools.get(node).send(ClusterName.QUESTION, token.value(), end);
                 names.put(node, response.headers().get(ClusterName.HEADER));
@@ -51,9 +54,11 @@ final class Cluster {
                 // The address does not count.
             }
             if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
+                firstLimitMs = Math.max(limitMs / 2, FIRST_LIMIT_MIN_MS);
                 throw Failure.ofUnsent("NO_ANSWER", "timed out or interrupted while asking for the cluster's name");
             }
         }
+        firstLimitMs = PROBE_MAX_MS;
         names.values().removeIf(answered -> answered == null);
         name.takeAgreed(names);
     }
