@@ -111,11 +111,11 @@ class Cluster:
         sick = {"LD_PRELOAD": str(self.folder / "disk.so"), "SICK_DELAYS": str(self.folder / "delays")}
         node.start(self.flags, cwd=self.folder, env=os.environ | sick)
 
-    def forwarding_node(self):
+    def forwarding_node(self, url=None):
         """It has the cluster's certificate and no accounts. The caller stops it."""
         host = Node(BINARY, new_folder(), "host")
         tls = ["--tls-cert=node.pem", "--tls-key=node.key", "--tls-root-ca-file=ca.pem"]
-        host.start([f"--forward-to={self.urls()[0]}", "--forward-token-file=shop.token", *tls], cwd=self.folder)
+        host.start([f"--forward-to={url or self.urls()[0]}", "--forward-token-file=shop.token", *tls], cwd=self.folder)
         host.until_serving()
         return host
 

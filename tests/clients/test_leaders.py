@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import http.client
+import socket
 import unittest
 
 from harness.nodes import Node
@@ -195,6 +196,14 @@ class ForwardingNode(unittest.TestCase):
         with contextlib.closing(http.client.HTTPConnection(cls.host.http, timeout=PATIENCE_S)) as connection:
             connection.request("POST", "/publish?topic=invoices")
             return "X-NSQ-Cluster" in connection.getresponse().headers
+
+    def test_it_says_that_it_knows_no_cluster_until_it_has_reached_one(self) -> None:
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        host = shared_cluster().forwarding_node(f"https://127.0.0.1:{silent.getsockname()[1]}")
+        self.addCleanup(host.stop)
+        with contextlib.closing(http.client.HTTPConnection(host.http, timeout=PATIENCE_S)) as connection:
+            connection.request("GET", "/ping", headers={"X-NSQ-Cluster": "unknown"})
+            self.assertEqual(connection.getresponse().headers["X-NSQ-Cluster"], "unknown")
 
     def host_second(self, cluster: Cluster, topic: str) -> Addresses:
         return Addresses(cluster, [followers(cluster, topic)[0], self.host, cluster.leader(topic)])

@@ -2,7 +2,7 @@
 
 use hyper::header::HeaderValue;
 use nsquorum_api::{CLUSTER_GONE_HEADER, CLUSTER_HEADER, CLUSTER_UNKNOWN, Error, ErrorCode, SEEKS_LEADER_HEADER};
-use nsquorum_http::{Request, Response};
+use nsquorum_http::{Request, Response, asks_for_cluster};
 use nsquorum_ids::{ClusterId, ClusterIdentity};
 
 /// How sure a client is of its cluster.
@@ -75,8 +75,14 @@ pub(super) fn check_cluster(request: &Request, own: ClusterIdentity) -> Result<(
     }
 }
 
-pub(super) fn name_cluster(response: &mut Response, own: ClusterIdentity) {
-    if let Ok(name) = HeaderValue::try_from(name_of(own)) {
+/// A forwarding node has no cluster until it has reached one.
+pub(super) fn name_cluster(response: &mut Response, own: Option<ClusterIdentity>, request: &Request) {
+    let name = match own {
+        Some(own) => name_of(own),
+        None if asks_for_cluster(request) => CLUSTER_UNKNOWN.to_owned(),
+        None => return,
+    };
+    if let Ok(name) = HeaderValue::try_from(name) {
         response.headers_mut().insert(CLUSTER_HEADER, name);
     }
 }

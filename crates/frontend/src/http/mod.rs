@@ -381,7 +381,9 @@ impl Service for HttpFrontend {
             .await
         {
             Ok(permit) => permit,
-            Err(denial) if is_of_libraries => return self.denial_of_library(&denial, endpoint, Target::from(&names)),
+            Err(denial) if is_of_libraries => {
+                return self.denial_of_library(request, &denial, endpoint, Target::from(&names));
+            }
             Err(refusal) => return refusal_response(&refusal),
         };
         let changes_setting = endpoint == Endpoint::Setting(SettingAction::Change);
@@ -403,11 +405,9 @@ impl Service for HttpFrontend {
         if is_of_libraries || matches!(endpoint, Endpoint::Pub | Endpoint::Mpub) {
             self.add_directions(&mut response, names.topic.as_deref());
         }
-        if (is_of_libraries || asks_for_cluster(request))
-            && status != StatusCode::MISDIRECTED_REQUEST
-            && let Some(own) = self.broker.cluster_for_clients(self.admin.cluster)
-        {
-            name_cluster(&mut response, own);
+        if (is_of_libraries || asks_for_cluster(request)) && status != StatusCode::MISDIRECTED_REQUEST {
+            let own = self.broker.cluster_for_clients(self.admin.cluster);
+            name_cluster(&mut response, own, request);
         }
         permit
             .answered(status, if status.is_success() { effect } else { None })
@@ -418,11 +418,16 @@ impl Service for HttpFrontend {
 
 impl HttpFrontend {
     /// It names the cluster, or a new client would go on to a stale address. A worker hears which token it needs.
-    fn denial_of_library(&self, denial: &Refusal, endpoint: Endpoint, target: Target<'_>) -> Response {
+    fn denial_of_library(
+        &self,
+        request: &Request,
+        denial: &Refusal,
+        endpoint: Endpoint,
+        target: Target<'_>,
+    ) -> Response {
         let mut response = refusal_response(denial);
-        if let Some(own) = self.broker.cluster_for_clients(self.admin.cluster) {
-            name_cluster(&mut response, own);
-        }
+        let own = self.broker.cluster_for_clients(self.admin.cluster);
+        name_cluster(&mut response, own, request);
         // An auth server has its own secrets.
         if endpoint == Endpoint::Receive
             && response.status() == StatusCode::UNAUTHORIZED
