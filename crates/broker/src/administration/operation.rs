@@ -96,7 +96,7 @@ impl Consumption {
         match self {
             Self::Settle(settling) => !settling.items.iter().all(holds),
             Self::NoteFailure(..) => true,
-            // A report comes before the renewals of its request, which must not wait for a disk.
+            // Renewals in the same request wait for this answer, so it must not wait for a disk.
             Self::Unanswered(_) => false,
         }
     }

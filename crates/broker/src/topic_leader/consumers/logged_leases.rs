@@ -50,6 +50,7 @@ impl Consumers {
             self.unanswered.add(channel, *poll);
             tokens.extend(deliveries_of_poll(channel, *poll, None, dispatcher));
         }
+        // A next leader would hold the messages for a lease, so their return is stored soon.
         if !tokens.is_empty() {
             shared.pipeline.want_batch();
         }
