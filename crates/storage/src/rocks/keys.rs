@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn writes_go_on_while_no_compaction_ends() {
-        let (folder, marks) = (tempfile::tempdir().unwrap(), PurgeMarks::default());
+        let folder = tempfile::tempdir().unwrap();
+        let marks = PurgeMarks::default();
         let options = StoreOptions::new(folder.path(), Environment::system());
         let database = Database::open(folder.path(), &options, &marks, Vault::default()).unwrap();
         let (done, taken) = mpsc::channel();
